@@ -70,10 +70,10 @@ impl AlterPartitionManager {
 
     pub(crate) fn step(&self, channel: ControllerChannel<'_>, failures: &FailureTracker) -> bool {
         let state = &mut *self.0.lock();
-        let answer = channel.poll_response(&mut state.slot);
-        let has_answer = answer.is_some();
-        if let Some((answer, ())) = answer {
-            state.handle_response(answer, failures, channel.now);
+        let response = channel.poll_response(&mut state.slot);
+        let has_response = response.is_some();
+        if let Some((response, ())) = response {
+            state.handle_response(response, failures, channel.now);
         }
         if state.slot.is_ready(channel.now) {
             state.ask(channel);
@@ -82,7 +82,7 @@ impl AlterPartitionManager {
             // The rejected proposals are obsolete.
             failures.clear(&Operation::AlterPartition);
         }
-        has_answer
+        has_response
     }
 }
 
@@ -144,10 +144,10 @@ impl State {
         }
         let Ok(response) = response else { return self.requeue(now) };
         for topic in response.topics {
-            for answered in topic.partitions {
-                let key = (topic.topic_id, answered.partition_index);
+            for result in topic.partitions {
+                let key = (topic.topic_id, result.partition_index);
                 let Some((partition, proposal, in_sync)) = self.sent.remove(&key) else { continue };
-                let verdict = verdict(answered);
+                let verdict = verdict(result);
                 if let AlterPartitionResult::Agreed { isr, .. } = &verdict {
                     self.shrinks += u64::from(isr.len() < in_sync);
                     self.expands += u64::from(isr.len() > in_sync);
@@ -184,12 +184,12 @@ fn request_partition(
     }
 }
 
-fn verdict(answered: ResponsePartitionData) -> AlterPartitionResult {
-    match answered.error_code {
+fn verdict(result: ResponsePartitionData) -> AlterPartitionResult {
+    match result.error_code {
         ErrorCode::NONE => AlterPartitionResult::Agreed {
-            leader_epoch: answered.leader_epoch,
-            partition_epoch: answered.partition_epoch,
-            isr: answered.isr,
+            leader_epoch: result.leader_epoch,
+            partition_epoch: result.partition_epoch,
+            isr: result.isr,
         },
         code => AlterPartitionResult::Refused(code),
     }

@@ -344,9 +344,9 @@ impl Authenticator {
             Step::Unavailable(reason) => return self.give_up(logins, peer, &reason, now),
             Step::Refuse(refusal) => return self.refuse(logins, peer, &exchange, &refusal, now),
         };
-        let answer = exchange.say(challenge, 0);
+        let response = exchange.say(challenge, 0);
         self.state = State::Exchanges(exchange);
-        answer
+        response
     }
 
     fn admit(

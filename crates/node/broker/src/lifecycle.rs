@@ -264,10 +264,10 @@ impl BrokerLifecycleManager {
                 .broker(channel.id)
                 .is_some_and(|known| known.log_dirs.is_empty() && known.incarnation_id == self.incarnation());
         let state = &mut *self.state.lock();
-        let answer = channel.poll_response(&mut state.slot);
-        let has_answer = answer.is_some();
-        if let Some((answer, ())) = answer {
-            self.handle_response(state, answer, channel.now);
+        let response = channel.poll_response(&mut state.slot);
+        let has_response = response.is_some();
+        if let Some((response, ())) = response {
+            self.handle_response(state, response, channel.now);
         }
         if let Some(since) = stalled_since {
             state.session.ends = state.session.ends.min(since.plus_ms(self.session_ms));
@@ -277,8 +277,8 @@ impl BrokerLifecycleManager {
         }
         // A broker can be unfenced once it has applied its own registration. Report that now, not with the next regular
         // heartbeat.
-        let has_news = state.is_fenced && state.told.0 < state.epoch && state.epoch <= channel.applied.0;
-        if !state.slot.is_in_flight() && (state.due <= channel.now || has_news) {
+        let can_unfence = state.is_fenced && state.told.0 < state.epoch && state.epoch <= channel.applied.0;
+        if !state.slot.is_in_flight() && (state.due <= channel.now || can_unfence) {
             state.told = channel.applied;
             let pending = match state.stage {
                 Stage::Joining => channel.send(BrokerRegistrationRequest {
@@ -298,7 +298,7 @@ impl BrokerLifecycleManager {
                         cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= channel.applied.0),
                     },
                 ),
-                Stage::Gone => return has_answer,
+                Stage::Gone => return has_response,
             };
             state.has_nobody = pending.is_none();
             if let Some(pending) = pending {
@@ -306,20 +306,20 @@ impl BrokerLifecycleManager {
                 (state.asked_at, state.due) = (channel.now, channel.now.plus_ms(self.interval_ms));
             }
         }
-        has_answer
+        has_response
     }
 
-    fn handle_response(&self, state: &mut State, answer: Result<RawResponse, NoResponse>, now: Monotonic) {
-        let heard = answer.and_then(|answer| match state.stage {
+    fn handle_response(&self, state: &mut State, raw: Result<RawResponse, NoResponse>, now: Monotonic) {
+        let heard = raw.and_then(|raw| match state.stage {
             Stage::Joining => {
-                let response = answer.read::<BrokerRegistrationRequest<'_>>()?;
+                let response = raw.read::<BrokerRegistrationRequest<'_>>()?;
                 if response.error_code == ErrorCode::NONE {
                     (state.stage, state.epoch, state.due) = (Stage::Member, response.broker_epoch, now);
                 }
                 Ok(response.error_code)
             }
             _ => {
-                let response = answer.read::<BrokerHeartbeatRequest>()?;
+                let response = raw.read::<BrokerHeartbeatRequest>()?;
                 if response.error_code == ErrorCode::NONE {
                     state.is_fenced = response.is_fenced;
                     if response.should_shut_down && state.stage == Stage::Leaving {

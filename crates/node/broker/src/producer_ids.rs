@@ -50,10 +50,10 @@ impl ProducerIdManager {
         if let Some(id) = state.left.next() {
             return Reply::Now(Ok(ProducerId(id)));
         }
-        let (kept, ticket) = promise();
+        let (kept, pending) = promise();
         state.waiting.push_back(kept);
         self.waker.wake_by_ref();
-        Reply::later(ticket)
+        Reply::later(pending)
     }
 
     pub(crate) fn retry_at(&self) -> Option<Monotonic> {

@@ -6,21 +6,21 @@ use coordinator::group::Response;
 use protocol::types::{Monotonic, Now};
 use server_common::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
-/// A reply with the ticket's response, converted by `answer`.
+/// A reply with the ticket's response, converted by `convert`.
 pub(crate) fn mapped<R: Send + 'static>(
-    mut ticket: PendingResult<Response>,
-    answer: impl FnOnce(Response) -> R + Send + 'static,
+    mut pending: PendingResult<Response>,
+    convert: impl FnOnce(Response) -> R + Send + 'static,
 ) -> Reply<R> {
-    match ticket.poll(Waker::noop()) {
-        Poll::Ready(Ok(response)) => Reply::Now(answer(response)),
-        _ => Reply::later(Mapped { ticket, answer: Some(answer) }),
+    match pending.poll(Waker::noop()) {
+        Poll::Ready(Ok(response)) => Reply::Now(convert(response)),
+        _ => Reply::later(Mapped { pending, convert: Some(convert) }),
     }
 }
 
 /// Converts the response of a ticket.
 struct Mapped<F> {
-    ticket: PendingResult<Response>,
-    answer: Option<F>,
+    pending: PendingResult<Response>,
+    convert: Option<F>,
 }
 
 impl<R, F: FnOnce(Response) -> R> DelayedOperation for Mapped<F>
@@ -30,9 +30,9 @@ where
     type Output = R;
 
     fn poll(&mut self, _: Now, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
-        self.ticket.poll(waker).map(|answered| {
-            let answer = self.answer.take().ok_or(BrokenPromise)?;
-            answered.map(answer)
+        self.pending.poll(waker).map(|result| {
+            let convert = self.convert.take().ok_or(BrokenPromise)?;
+            result.map(convert)
         })
     }
 
@@ -44,7 +44,7 @@ where
 /// A response, or the ticket for it. A request may have thousands of them.
 enum Slot<A> {
     Waiting(PendingResult<A>),
-    Answered(A),
+    Ready(A),
 }
 
 /// Waits for several tickets, and combines their responses.
@@ -55,14 +55,14 @@ pub struct Gather<A, F> {
 
 impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'static> Gather<A, F> {
     /// The reply that `finish` makes from all responses, in the order of `tickets`.
-    pub fn reply(tickets: impl IntoIterator<Item = PendingResult<A>>, finish: F) -> Reply<R> {
-        let slots = tickets.into_iter().map(|mut ticket| match ticket.poll(Waker::noop()) {
-            Poll::Ready(Ok(response)) => Slot::Answered(response),
-            _ => Slot::Waiting(ticket),
+    pub fn reply(pending: impl IntoIterator<Item = PendingResult<A>>, finish: F) -> Reply<R> {
+        let slots = pending.into_iter().map(|mut pending| match pending.poll(Waker::noop()) {
+            Poll::Ready(Ok(response)) => Slot::Ready(response),
+            _ => Slot::Waiting(pending),
         });
         let mut gather = Self { slots: slots.collect(), finish: Some(finish) };
         match gather.collect(Waker::noop()) {
-            Poll::Ready(Ok(answer)) => Reply::Now(answer),
+            Poll::Ready(Ok(response)) => Reply::Now(response),
             _ => Reply::later(gather),
         }
     }
@@ -70,9 +70,9 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
     fn collect(&mut self, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         let mut missing = false;
         for slot in &mut self.slots {
-            if let Slot::Waiting(ticket) = slot {
-                match ticket.poll(waker) {
-                    Poll::Ready(Ok(response)) => *slot = Slot::Answered(response),
+            if let Slot::Waiting(pending) = slot {
+                match pending.poll(waker) {
+                    Poll::Ready(Ok(response)) => *slot = Slot::Ready(response),
                     Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
                     Poll::Pending => missing = true,
                 }
@@ -82,11 +82,11 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
             return Poll::Pending;
         }
         let finish = self.finish.take().ok_or(BrokenPromise)?;
-        let answers = self.slots.drain(..).filter_map(|slot| match slot {
-            Slot::Answered(response) => Some(response),
+        let responses = self.slots.drain(..).filter_map(|slot| match slot {
+            Slot::Ready(response) => Some(response),
             Slot::Waiting(_) => None,
         });
-        Poll::Ready(Ok(finish(answers.collect())))
+        Poll::Ready(Ok(finish(responses.collect())))
     }
 }
 
@@ -105,7 +105,7 @@ impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'stat
 /// Combines several replies into one.
 pub fn all<R: Send + 'static>(replies: Vec<Reply<R>>) -> Reply<Vec<R>> {
     let parts = replies.into_iter().map(|reply| match reply {
-        Reply::Now(answer) => (Some(answer), None),
+        Reply::Now(response) => (Some(response), None),
         Reply::Later(wait) => (None, Some(wait)),
         Reply::NoResponse | Reply::Close(_) => (None, None),
     });
@@ -121,18 +121,18 @@ impl<R> DelayedOperation for All<R> {
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Vec<R>, BrokenPromise>> {
         let mut is_done = true;
-        for (answer, wait) in &mut self.0 {
+        for (response, wait) in &mut self.0 {
             let Some(waiting) = wait else { continue };
             match waiting.poll(now, waker) {
                 Poll::Pending => is_done = false,
                 Poll::Ready(Err(BrokenPromise)) => return Poll::Ready(Err(BrokenPromise)),
-                Poll::Ready(Ok(found)) => (*answer, *wait) = (Some(found), None),
+                Poll::Ready(Ok(found)) => (*response, *wait) = (Some(found), None),
             }
         }
         if !is_done {
             return Poll::Pending;
         }
-        Poll::Ready(Ok(self.0.drain(..).filter_map(|(answer, _)| answer).collect()))
+        Poll::Ready(Ok(self.0.drain(..).filter_map(|(response, _)| response).collect()))
     }
 
     fn deadline(&self) -> Option<Monotonic> {

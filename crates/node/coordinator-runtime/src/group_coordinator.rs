@@ -107,16 +107,16 @@ impl GroupCoordinatorService {
         self.topics_deleted(&deleted, now);
     }
 
-    /// Asks the coordinator of `group`, and converts its response with `answer`.
+    /// Asks the coordinator of `group`, and converts its response with `convert`.
     pub fn submit<R: Send + 'static>(
         &self,
         client: GroupClient<'_>,
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
-        answer: impl FnOnce(Response) -> R + Send + 'static,
+        convert: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
-        gather::mapped(self.ticket(client, group, body, now), answer)
+        gather::mapped(self.schedule(client, group, body, now), convert)
     }
 
     /// The same for a request whose changes appear in the audit log.
@@ -126,15 +126,15 @@ impl GroupCoordinatorService {
         group: &Str<'_>,
         body: Body<'_>,
         now: Now,
-        answer: impl FnOnce(Response) -> R + Send + 'static,
+        convert: impl FnOnce(Response) -> R + Send + 'static,
     ) -> Reply<R> {
         let audit = cx.audit_context();
         let submit = |caller: Caller<'_>| self.runtime.submit_audited(&audit, group, Request { caller, body }, now);
-        gather::mapped(self.with_caller(cx.into(), submit), answer)
+        gather::mapped(self.with_caller(cx.into(), submit), convert)
     }
 
     /// Asks the coordinator of `group`. The ticket may be answered already.
-    pub fn ticket(
+    pub fn schedule(
         &self,
         client: GroupClient<'_>,
         group: &Str<'_>,
@@ -161,11 +161,11 @@ impl GroupCoordinatorService {
         let topics = self.metadata.snapshot(None);
         let caller =
             Caller { version: 0, client_id: "", client_host: "", random: [0; 16], topics: &topics, room: &|_| true };
-        let ticket = match audit {
+        let pending = match audit {
             Some(audit) => self.runtime.submit_audited(audit, group, Request { caller, body }, now),
             None => self.runtime.submit(group, Request { caller, body }, now),
         };
-        gather::mapped(ticket, |response| response)
+        gather::mapped(pending, |response| response)
     }
 
     /// Offers the coordinator of a partition the offsets that its groups have committed at a mirror's source.

@@ -25,7 +25,7 @@ use server_common::{Destination, MetadataCache, Notify, Outbox, PendingResponse,
 
 const LOG_TARGET: &str = "milena_broker::coordinators::hanging";
 
-const ANSWER_MS: u64 = 30_000;
+const RESPONSE_TIMEOUT_MS: u64 = 30_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// When the first search begins after a crash. Coordinators need time to read their logs.
 const START_MS: u64 = 60_000;
@@ -147,7 +147,7 @@ impl State {
                 outbox.send(
                     Destination::Broker { id: broker.id, purpose: Purpose::HangingTransactions },
                     request,
-                    now.plus_ms(ANSWER_MS),
+                    now.plus_ms(RESPONSE_TIMEOUT_MS),
                 )
             })
             .collect();
@@ -162,9 +162,9 @@ impl State {
         let Self { asked, known, .. } = self;
         let mut is_complete = true;
         asked.retain_mut(|asked| {
-            let Poll::Ready(answer) = asked.poll(now, waker) else { return true };
-            let response = answer.as_ref().map_err(|error| *error);
-            match response.and_then(|answer| answer.read::<ListTransactionsRequest<'_>>()) {
+            let Poll::Ready(raw) = asked.poll(now, waker) else { return true };
+            let response = raw.as_ref().map_err(|error| *error);
+            match response.and_then(|raw| raw.read::<ListTransactionsRequest<'_>>()) {
                 Ok(response) if response.error_code == ErrorCode::NONE => {
                     known.extend(response.transaction_states.iter().map(|one| one.producer_id));
                 }

@@ -352,7 +352,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         audit: Option<&AuditContext>,
         now: Now,
     ) -> PendingResult<C::Response> {
-        let (kept, ticket) = promise();
+        let (kept, pending) = promise();
         let shard = self.shard(partition);
         match shard.as_ref().map(|shard| (shard, shard.hosted.try_lock(LockTimeout::Request))) {
             None => kept.complete(C::refuse(&request, ErrorCode::NOT_COORDINATOR)),
@@ -365,7 +365,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
                 }
             }),
         }
-        ticket
+        pending
     }
 
     /// Informs the coordinator of a partition without waiting for a response. A coordinator that is still loading

@@ -182,14 +182,14 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
             Stage::Loaded(shard) => shard,
         };
         match self.partition.end_transaction(end, self.epoch, now) {
-            Ok((offsets, ticket, effects)) => {
+            Ok((offsets, pending, effects)) => {
                 replicas.apply_effects(&self.partition, effects);
                 let marker = if end.is_committed { Marker::Commit } else { Marker::Abort };
                 if !bugs::on("marker-before-offsets") {
                     shard.end_transaction(offsets.start, end.producer_id, marker);
                 }
                 self.look_at_commits();
-                Ok(ticket)
+                Ok(pending)
             }
             Err(error) => {
                 if self.partition.is_offline() {

@@ -116,9 +116,9 @@ impl SharePartitionManager {
     /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
     /// coordinator.
     pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> PendingResult<Response> {
-        let (promise, ticket) = server_common::promise();
+        let (promise, pending) = server_common::promise();
         self.send(key, body, Recipient::Promise(promise), now);
-        ticket
+        pending
     }
 
     /// Returns a group's share partition, if this node leads the partition. The first call begins to read its state.
@@ -175,9 +175,9 @@ impl SharePartitionManager {
         let held = self.replicas.topics.find(&TopicKey::Id(key.0), key.1);
         let led = held.and_then(|_| self.known(&member.group, key).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         let led = led.map_err(|error| (error, error.message()))?;
-        let ticket = led.acknowledge(&member.id, said, settings, now)?;
+        let pending = led.acknowledge(&member.id, said, settings, now)?;
         self.go_on(&led, now);
-        Ok(ticket)
+        Ok(pending)
     }
 
     /// Releases the records that a member has acquired, because it is gone or has ended its session.

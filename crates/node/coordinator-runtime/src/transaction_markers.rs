@@ -39,7 +39,7 @@ use super::runtime::CoordinatorRuntime;
 const LOG_TARGET: &str = "milena_broker::coordinators::markers";
 
 /// How long to wait for a response. Leaders report a marker that was not committed in time, after the same time.
-const ANSWER_MS: u64 = 60_000;
+const RESPONSE_TIMEOUT_MS: u64 = 60_000;
 
 /// The most requests in flight to one broker. Markers wait for the disk, and later ones need not queue behind them.
 const UNDER_WAY_MAX: usize = 4;
@@ -66,7 +66,7 @@ struct State {
 #[derive(Default)]
 pub struct MarkerSender {
     state: Mutex<State>,
-    has_news: AtomicBool,
+    has_changes: AtomicBool,
     /// Partitions that have elected a leader from outside the ISR.
     recovering: Mutex<Vec<Place>>,
     /// Wakes the worker that calls [`step`](Self::step).
@@ -91,7 +91,7 @@ impl MarkerSender {
                 }
             }
         }
-        self.has_news.store(true, Ordering::Release);
+        self.has_changes.store(true, Ordering::Release);
         self.notify.notify_one();
     }
 
@@ -106,9 +106,9 @@ impl MarkerSender {
     ) -> Option<Monotonic> {
         let waker = Waker::from(Arc::clone(&self.notify));
         let state = &mut *self.state.lock();
-        let has_news = self.has_news.swap(false, Ordering::AcqRel);
+        let has_changes = self.has_changes.swap(false, Ordering::AcqRel);
         let image = metadata_cache.image();
-        if has_news {
+        if has_changes {
             let here = host.partitions().into_iter().collect::<SortedSet<_>>();
             state.markers.metadata_changed(|(partition, _)| here.contains(&partition));
             let State { markers, asked, .. } = state;
@@ -161,8 +161,8 @@ fn producers_of((topic, partition): &Place) -> DescribeProducersRequest<'static>
 }
 
 /// The open transactions in the response to [`producers_of`].
-fn open_transactions(answer: &Result<RawResponse, NoResponse>) -> Option<Vec<(ProducerId, ProducerEpoch)>> {
-    let response = answer.as_ref().ok()?.read::<DescribeProducersRequest<'_>>().ok()?;
+fn open_transactions(raw: &Result<RawResponse, NoResponse>) -> Option<Vec<(ProducerId, ProducerEpoch)>> {
+    let response = raw.as_ref().ok()?.read::<DescribeProducersRequest<'_>>().ok()?;
     let partition = response.topics.first()?.partitions.first().filter(|partition| partition.error_code.is_none())?;
     let open = partition.active_producers.iter().filter(|producer| producer.current_txn_start_offset >= Offset::ZERO);
     let epoch = |epoch| i16::try_from(epoch).map_or(ProducerEpoch::NONE, ProducerEpoch);
@@ -183,14 +183,17 @@ impl State {
                 Leader::None => doubtful.push((again, place)),
                 Leader::Is(id) => {
                     let destination = Destination::Broker { id, purpose: Purpose::Markers };
-                    doubted.push((outbox.send(destination, producers_of(&place), now.plus_ms(ANSWER_MS)), place));
+                    doubted.push((
+                        outbox.send(destination, producers_of(&place), now.plus_ms(RESPONSE_TIMEOUT_MS)),
+                        place,
+                    ));
                 }
             }
         }
         doubted.retain_mut(|(asked, place)| {
-            let Poll::Ready(answer) = asked.poll(now, waker) else { return true };
+            let Poll::Ready(response) = asked.poll(now, waker) else { return true };
             let (topic, partition) = &*place;
-            match open_transactions(&answer) {
+            match open_transactions(&response) {
                 None => doubtful.push((again, place.clone())),
                 Some(open) => {
                     let count = markers.lost(topic, *partition, open);
@@ -209,9 +212,9 @@ impl State {
     fn hear(&mut self, now: Monotonic, waker: &Waker) {
         let Self { markers, asked, .. } = self;
         asked.retain_mut(|(broker, asked, missing)| {
-            let Poll::Ready(answer) = asked.poll(now, waker) else { return true };
-            let response = answer.as_ref().map_err(|error| *error);
-            let response = response.and_then(|answer| answer.read::<WriteTxnMarkersRequest<'_>>());
+            let Poll::Ready(raw) = asked.poll(now, waker) else { return true };
+            let response = raw.as_ref().map_err(|error| *error);
+            let response = response.and_then(|raw| raw.read::<WriteTxnMarkersRequest<'_>>());
             if let Err(error) = &response {
                 tracing::info!(target: LOG_TARGET, %broker, %error, "resending transaction markers");
             }
@@ -237,7 +240,7 @@ impl State {
                 let asked = outbox.send(
                     Destination::Broker { id: broker, purpose: Purpose::Markers },
                     request,
-                    now.plus_ms(ANSWER_MS),
+                    now.plus_ms(RESPONSE_TIMEOUT_MS),
                 );
                 self.asked.push((broker, asked, missing));
                 (under_way, is_sent) = (under_way + 1, true);
@@ -256,10 +259,10 @@ impl State {
     ) {
         let transactional_id = Arc::clone(&ending.transactional_id);
         let request = Request::Marked { transactional_id, decided: ending.decided };
-        let mut answer = host.note_in(decider.0, request, now);
+        let mut response = host.note_in(decider.0, request, now);
         // If the record is appended and then lost, the next coordinator starts over. The error does not say whether
         // there will be one: a full disk gives NOT_COORDINATOR, too.
-        if let Poll::Ready(Ok(Response::Done(Err(error)))) = answer.poll(Waker::noop())
+        if let Poll::Ready(Ok(Response::Done(Err(error)))) = response.poll(Waker::noop())
             && host.is_loaded(decider.0)
             && !bugs::on("full-disk-ends-no-transaction")
         {

@@ -158,7 +158,7 @@ impl TransactionVerifier {
         question: VerificationRequest,
         now: Monotonic,
     ) -> PendingResult<VerificationResults> {
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         let again_ms = if question.adds_partitions {
             let again_ms = metadata_cache.int_config("add.partitions.to.txn.retry.backoff.max.ms");
             u64::try_from(again_ms).unwrap_or(0)
@@ -168,7 +168,7 @@ impl TransactionVerifier {
         let waiting = Waiting { question, again_until: now.plus_ms(again_ms), promise };
         self.state.lock().add(metadata_cache, waiting);
         self.notify.notify_one();
-        ticket
+        pending
     }
 
     /// Whether a leader has to ask the coordinator at all (`transaction.partition.verification.enable`).
@@ -261,8 +261,8 @@ impl CoordinatorQueue {
     fn hear(&mut self, now: Monotonic, waker: &Waker) -> Vec<Waiting> {
         let mut again = Vec::new();
         self.under_way.retain_mut(|one| {
-            let Poll::Ready(answer) = one.asked.poll(now, waker) else { return true };
-            again.extend(take_answer(std::mem::take(&mut one.about), answer, now));
+            let Poll::Ready(response) = one.asked.poll(now, waker) else { return true };
+            again.extend(handle_response(std::mem::take(&mut one.about), response, now));
             false
         });
         again
@@ -270,9 +270,9 @@ impl CoordinatorQueue {
 }
 
 /// Handles a response. Returns the questions to repeat.
-fn take_answer(about: Vec<Waiting>, answer: Result<RawResponse, NoResponse>, now: Monotonic) -> Vec<Waiting> {
-    let response = answer.as_ref().map_err(|error| *error);
-    let error = match response.and_then(|answer| answer.read::<AddPartitionsToTxnRequest<'_>>()) {
+fn handle_response(about: Vec<Waiting>, raw: Result<RawResponse, NoResponse>, now: Monotonic) -> Vec<Waiting> {
+    let response = raw.as_ref().map_err(|error| *error);
+    let error = match response.and_then(|raw| raw.read::<AddPartitionsToTxnRequest<'_>>()) {
         Ok(response) if response.error_code == ErrorCode::NONE => return settle(about, &response, now),
         // Clients should not learn that brokers lack the permission to ask each other.
         Ok(response) if response.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => ErrorCode::INVALID_TXN_STATE,

@@ -92,7 +92,7 @@ type Waiting = Box<dyn FnOnce(DecisionOutcome) + Send>;
 pub struct CompletedRequest(Waiting);
 
 impl CompletedRequest {
-    pub fn answer(self) {
+    pub fn respond(self) {
         self.0(DecisionOutcome::Committed);
     }
 }
@@ -480,14 +480,14 @@ impl QuorumController {
         if active.appended <= active.committed {
             return Reply::Now(Ok(response));
         }
-        let (kept, ticket) = promise();
+        let (kept, pending) = promise();
         let waiting = move |fate| {
             kept.complete(if fate == DecisionOutcome::Committed { Ok(response) } else { Err(NotController) })
         };
         active.waiting.push_back((active.appended, Box::new(waiting)));
         drop(locked);
         self.quorum.wake();
-        Reply::later(ticket)
+        Reply::later(pending)
     }
 
     /// Does what is due without a request, if this node leads: fences brokers that have been silent for too long, and
@@ -625,8 +625,8 @@ impl QuorumController {
         active.committed = active.committed.max(high_watermark);
         let staged = active.staged.partition_point(|staged| staged.mark.end <= active.committed);
         let waiting = active.waiting.partition_point(|(end, _)| *end <= active.committed);
-        let answerable = active.waiting.drain(..waiting).map(|(_, waiting)| CompletedRequest(waiting));
-        Ok((active.staged.drain(..staged).collect(), answerable.collect()))
+        let completed = active.waiting.drain(..waiting).map(|(_, waiting)| CompletedRequest(waiting));
+        Ok((active.staged.drain(..staged).collect(), completed.collect()))
     }
 }
 

@@ -121,7 +121,7 @@ struct Replica {
     is_rewrite_due: bool,
     /// Other replicas that wait for a response.
     asking: SortedMap<Token, Promise<RaftResponse>>,
-    news: Vec<QuorumEvent>,
+    events: Vec<QuorumEvent>,
     /// A change of the voters that a client waits for.
     changing: Option<voters::PendingVoterChange>,
     /// Whether there was no room for the last records from the leader.
@@ -301,7 +301,7 @@ impl Quorum {
     pub fn tick(&self, now: Now) {
         let mut exchange = self.exchange.lock();
         self.give_way(&mut exchange, now);
-        self.hear_answers(&mut exchange, now);
+        self.poll_responses(&mut exchange, now);
         if self.poll_timeout().is_some_and(|due| due <= now.mono) {
             self.step(&mut exchange, Input::Timeout, now);
         }
@@ -334,7 +334,7 @@ impl Quorum {
     /// The events since the last call, in order.
     #[must_use = "others have to hear it"]
     pub fn take_events(&self) -> Vec<QuorumEvent> {
-        std::mem::take(&mut self.replica.lock().news)
+        std::mem::take(&mut self.replica.lock().events)
     }
 
     /// Wakes the worker that commits, because something was appended.

@@ -106,7 +106,7 @@ struct Slot {
     /// `None` while a worker has it.
     link: Option<Box<Link>>,
     waker: Waker,
-    news: PartitionChanges,
+    changes: PartitionChanges,
     /// Whether there is something to do. If so, and no worker has the link, it is queued in the schedule.
     is_woken: bool,
     /// Its timer in the schedule.
@@ -155,7 +155,7 @@ impl Links {
 struct Taken {
     id: LinkId,
     link: Box<Link>,
-    news: PartitionChanges,
+    changes: PartitionChanges,
     waker: Waker,
     settings: FetcherConfig,
 }
@@ -254,9 +254,9 @@ impl ReplicaFetcherManager {
 
     /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call
     /// [`fetcher_step_once`] next, or wake one.
-    pub fn deliver(&self, answer: impl FnOnce()) {
+    pub fn deliver(&self, complete: impl FnOnce()) {
         self.links.lock().deliveries += 1;
-        answer();
+        complete();
         self.links.lock().deliveries -= 1;
     }
 
@@ -278,12 +278,12 @@ impl ReplicaFetcherManager {
                 id,
                 notify: Arc::clone(&self.notify),
             })),
-            news: PartitionChanges::default(),
+            changes: PartitionChanges::default(),
             is_woken: false,
             due: None,
             fetches: 0,
         });
-        slot.news.insert(key, partition.cloned());
+        slot.changes.insert(key, partition.cloned());
         links.wake(id)
     }
 
@@ -306,7 +306,7 @@ impl ReplicaFetcherManager {
         slot.is_woken = false;
         let link = slot.link.take().expect("a queued link has no worker");
         slot.watched = Watched::of(&link.progress);
-        Ok(Taken { id, link, news: std::mem::take(&mut slot.news), waker: slot.waker.clone(), settings })
+        Ok(Taken { id, link, changes: std::mem::take(&mut slot.changes), waker: slot.waker.clone(), settings })
     }
 
     fn put_back(&self, links: &mut Links, id: LinkId, link: Box<Link>, due: Option<Monotonic>) {
@@ -315,7 +315,7 @@ impl ReplicaFetcherManager {
         }
         links.schedule.finish(id);
         let Some(slot) = links.slots.get_mut(&id) else { return };
-        if link.is_idle() && slot.news.is_empty() {
+        if link.is_idle() && slot.changes.is_empty() {
             links.schedule.move_timer(id, slot.due, None);
             links.slots.remove(&id);
             return;
@@ -356,8 +356,8 @@ pub fn fetcher_step_once(replicas: &ReplicaManager, outbox: &Outbox, broker_epoc
 /// Steps one link, and returns whether that leaves work that sleeping workers would find too late.
 fn run_link(replicas: &ReplicaManager, outbox: &Outbox, broker_epoch: i64, now: Now) -> Result<bool, Step> {
     let fetchers = &replicas.fetchers;
-    let Taken { id, mut link, news, waker, settings } = fetchers.take(replicas, now.mono)?;
-    let due = link.step(news, &link::LinkContext { replicas, outbox, broker_epoch, settings, waker: &waker, now });
+    let Taken { id, mut link, changes, waker, settings } = fetchers.take(replicas, now.mono)?;
+    let due = link.step(changes, &link::LinkContext { replicas, outbox, broker_epoch, settings, waker: &waker, now });
     let links = &mut *fetchers.links.lock();
     fetchers.put_back(links, id, link, due);
     Ok(links.schedule.can_start(settings.writers) || due.is_some_and(|due| due <= now.mono + NAP))

@@ -592,8 +592,8 @@ impl Partition {
                 let partition = format!("{}-{}", self.topic, self.index);
                 tracing::error!(target: LOG_TARGET, %partition, %reason, "a log is offline");
             }
-            for (promise, answer) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
-                promise.complete(answer);
+            for (promise, response) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
+                promise.complete(response);
             }
         }
         AppendError::Log(error)

@@ -91,7 +91,7 @@ struct State {
 
 impl State {
     /// Answers clients whose topics all exist by now, were refused, or took too long.
-    fn answer_waiting(&mut self, image: &Image, refused: &SortedSet<String>, now: Monotonic) {
+    fn complete_waiting(&mut self, image: &Image, refused: &SortedSet<String>, now: Monotonic) {
         let is_over = |waiting: &mut WaitingClient| {
             waiting.names.retain(|name| image.topics.by_name(name).is_none() && !refused.contains(name));
             waiting.names.is_empty() || waiting.deadline <= now
@@ -170,11 +170,11 @@ impl AutoTopicCreationManager {
         if state.waiting.iter().map(|waiting| waiting.names.len()).sum::<usize>() + names.len() > TOPICS_MAX {
             return None;
         }
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         state.waiting.push(WaitingClient { names, deadline, promise });
         // The topics may exist by now.
         self.waker.wake_by_ref();
-        Some(ticket)
+        Some(pending)
     }
 
     /// Why internal topics of Kafka Streams applications could not be created.
@@ -217,13 +217,17 @@ impl AutoTopicCreationManager {
     pub fn step(&self, channel: ControllerChannel<'_>, image: &Image, tracker: &FailureTracker) -> bool {
         let state = &mut *self.state.lock();
         self.log_limit.tick(channel.now());
-        let answer = channel.poll_response(&mut state.slot);
-        let answer = answer
-            .map(|(answer, is_enclosed)| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
-        let has_answer = answer.is_some();
+        let response = channel.poll_response(&mut state.slot);
+        let response =
+            response.map(
+                |(response, is_enclosed)| {
+                    if is_enclosed { response.and_then(|response| unwrap(&response)) } else { response }
+                },
+            );
+        let has_response = response.is_some();
         let mut refused = SortedSet::new();
-        if let Some(answer) = answer {
-            for result in tell_failures(&answer, &self.log_limit, channel.now()) {
+        if let Some(response) = response {
+            for result in tell_failures(&response, &self.log_limit, channel.now()) {
                 if let Some(rest_ms) = state.rests_ms.get(&*result.name.to_text()) {
                     state.failures.note(&result, *rest_ms, channel.now());
                 }
@@ -243,9 +247,9 @@ impl AutoTopicCreationManager {
             }
             state.forget_asked();
         }
-        state.answer_waiting(image, &refused, channel.now());
+        state.complete_waiting(image, &refused, channel.now());
         if state.slot.is_in_flight() || state.wanted.is_empty() || channel.controller.is_none() {
-            return has_answer;
+            return has_response;
         }
         let (mut topics, mut partitions) = (Vec::new(), 0);
         let client = state.wanted.front().and_then(|wanted| wanted.client.clone());
@@ -272,7 +276,7 @@ impl AutoTopicCreationManager {
             // Clients will ask again.
             None => state.forget_asked(),
         }
-        has_answer
+        has_response
     }
 }
 
@@ -287,8 +291,8 @@ fn wrap(request: &CreateTopicsRequest<'_>, client: &Client) -> EnvelopeRequest<'
 }
 
 /// Takes the response to such a request out of its Envelope.
-fn unwrap(answer: &RawResponse) -> Result<RawResponse, NoResponse> {
-    match answer.read::<EnvelopeRequest<'_>>()? {
+fn unwrap(raw: &RawResponse) -> Result<RawResponse, NoResponse> {
+    match raw.read::<EnvelopeRequest<'_>>()? {
         EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(response) } => {
             Ok(RawResponse::new(response.into_owned(), 0, VERSION))
         }
@@ -304,11 +308,11 @@ fn is_there(result: &CreatableTopicResult<'_>) -> bool {
 
 /// Logs why topics could not be created. Returns the result for each topic.
 fn tell_failures<'a>(
-    answer: &'a Result<RawResponse, NoResponse>,
+    raw: &'a Result<RawResponse, NoResponse>,
     limit: &LogLimit,
     now: Monotonic,
 ) -> Vec<CreatableTopicResult<'a>> {
-    let response = answer.as_ref().map_err(|error| *error).and_then(|answer| answer.read::<CreateTopicsRequest<'_>>());
+    let response = raw.as_ref().map_err(|error| *error).and_then(|raw| raw.read::<CreateTopicsRequest<'_>>());
     let topics = match response {
         Ok(response) => response.topics,
         Err(error) => {

@@ -177,8 +177,8 @@ impl ClientQuotaManager {
 
     /// Counts what a client has used. Returns until when it has to wait.
     pub fn charge(&self, meter: &Meter, amount: f64, now: Monotonic) -> Option<Monotonic> {
-        let (wait, is_news) = meter.charge(amount, self.window, now);
-        if is_news {
+        let (wait, should_log) = meter.charge(amount, self.window, now);
+        if should_log {
             self.log(meter, wait, now);
         }
         (!wait.is_zero()).then(|| now + wait)

@@ -124,7 +124,7 @@ mod tests {
         slot.send(channel(Some(BrokerId(2))).send(AllocateProducerIdsRequest::default()).unwrap(), ());
         assert!(channel(Some(BrokerId(2))).poll_response(&mut slot).is_none());
         assert!(channel(None).poll_response(&mut slot).is_none(), "it may be elected again");
-        let answer = channel(Some(BrokerId(3))).poll_response(&mut slot);
-        assert!(matches!(answer, Some((Err(NoResponse::Disconnected), ()))) && !slot.is_in_flight());
+        let response = channel(Some(BrokerId(3))).poll_response(&mut slot);
+        assert!(matches!(response, Some((Err(NoResponse::Disconnected), ()))) && !slot.is_in_flight());
     }
 }

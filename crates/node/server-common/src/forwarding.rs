@@ -75,8 +75,8 @@ impl Request {
         if self.deadline <= channel.now {
             return Some(Outcome::RawResponse(Err(Failure::TimedOut)));
         }
-        let (answer, ()) = channel.poll_response(&mut self.slot)?;
-        let outcome = read(answer);
+        let (response, ()) = channel.poll_response(&mut self.slot)?;
+        let outcome = read(response);
         if outcome.is_none() {
             self.slot.back_off(channel.now);
         }
@@ -93,15 +93,15 @@ enum Outcome {
 }
 
 /// Interprets a response. `None`: send the request again.
-fn read(answer: Result<RawResponse, NoResponse>) -> Option<Outcome> {
-    let answer = match answer {
-        Ok(answer) => answer,
+fn read(raw: Result<RawResponse, NoResponse>) -> Option<Outcome> {
+    let raw = match raw {
+        Ok(raw) => raw,
         Err(NoResponse::Unsupported | NoResponse::Unreadable) => {
             return Some(Outcome::RawResponse(Err(Failure::Refused)));
         }
         Err(_) => return None,
     };
-    let response = answer.read::<EnvelopeRequest<'_>>();
+    let response = raw.read::<EnvelopeRequest<'_>>();
     Some(match response {
         Ok(EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(response) }) => {
             Outcome::RawResponse(Ok(response.into_owned()))
@@ -141,7 +141,7 @@ impl ForwardingManager {
         if waiting > 0 && waiting + envelope.request_data.len() > BYTES_MAX {
             return None;
         }
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         requests.push(Request {
             envelope,
             deadline: now.plus_ms(WAIT_MS),
@@ -149,21 +149,21 @@ impl ForwardingManager {
             promise,
         });
         self.waker.wake_by_ref();
-        Some(ticket)
+        Some(pending)
     }
 
     pub fn step(&self, channel: ControllerChannel<'_>) -> bool {
         let requests = &mut *self.requests.lock();
-        let (mut index, mut has_answer) = (0, false);
+        let (mut index, mut has_response) = (0, false);
         while let Some(request) = requests.get_mut(index) {
             let Some(outcome) = request.outcome(channel) else {
                 index += 1;
                 continue;
             };
-            has_answer = true;
+            has_response = true;
             let promise = requests.remove(index).promise;
             match outcome {
-                Outcome::RawResponse(answer) => promise.complete(answer),
+                Outcome::RawResponse(response) => promise.complete(response),
                 // A dropped promise closes the client's connection.
                 Outcome::UnsupportedVersion => drop(promise),
             }
@@ -175,7 +175,7 @@ impl ForwardingManager {
                 None => request.slot.back_off(channel.now),
             }
         }
-        has_answer
+        has_response
     }
 
     pub fn retry_at(&self) -> Option<Monotonic> {
@@ -218,11 +218,11 @@ impl ForwardingManager {
         let refuse = |error: ErrorCode| ForwardedResponse::Refused(request.refuse(error, error.message()));
         let timed_out = refuse(ErrorCode::REQUEST_TIMED_OUT);
         let refused = refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
-        let Some(ticket) = self.add(envelope, now) else {
+        let Some(pending) = self.add(envelope, now) else {
             tracing::warn!(target: LOG_TARGET, "rejected a request because the controller forwarding queue is full");
             return Reply::Now(timed_out);
         };
-        Reply::later(ticket).map(move |answer| match answer {
+        Reply::later(pending).map(move |raw| match raw {
             Ok(response) => ForwardedResponse::RawResponse(response),
             Err(Failure::TimedOut) => timed_out,
             Err(Failure::Refused) => refused,
@@ -338,7 +338,7 @@ mod tests {
         outgoing.map(|outgoing| outgoing.correlation_id).collect()
     }
 
-    fn answer(outbox: &Outbox, outgoing: i32, response_data: Option<&'static [u8]>, error_code: ErrorCode) {
+    fn respond(outbox: &Outbox, outgoing: i32, response_data: Option<&'static [u8]>, error_code: ErrorCode) {
         let response = EnvelopeResponse { response_data: response_data.map(Into::into), error_code };
         let (api, version) = (api::Api::of(api::ApiKey::ENVELOPE).expect("it is known"), 0);
         assert_eq!(NodeApiVersions::own().common(api), Some(version));
@@ -351,9 +351,9 @@ mod tests {
         EnvelopeRequest { request_data: vec![0; bytes].into(), ..EnvelopeRequest::default() }
     }
 
-    fn poll(ticket: &mut PendingResult<ControllerResponse>) -> Option<ControllerResponse> {
-        match ticket.poll(Waker::noop()) {
-            Poll::Ready(answer) => Some(answer.expect("a kept promise")),
+    fn poll(pending: &mut PendingResult<ControllerResponse>) -> Option<ControllerResponse> {
+        match pending.poll(Waker::noop()) {
+            Poll::Ready(response) => Some(response.expect("a kept promise")),
             Poll::Pending => None,
         }
     }
@@ -361,7 +361,7 @@ mod tests {
     #[test]
     fn a_request_waits_for_a_controller_and_goes_to_the_next_if_that_has_no_answer() {
         let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
-        let mut ticket = forwarding.add(request(1), at(0)).expect("there is room");
+        let mut pending = forwarding.add(request(1), at(0)).expect("there is room");
         assert_eq!(step(&forwarding, &outbox, None, 0), [0; 0]);
         let asked = step(&forwarding, &outbox, Some(NODES[0]), RETRY_MS);
         assert_eq!(asked.len(), 1);
@@ -369,35 +369,35 @@ mod tests {
         assert_eq!(step(&forwarding, &outbox, Some(NODES[0]), 60), [0; 0], "not at once");
         assert_eq!(forwarding.retry_at(), Some(at(60 + RETRY_MS)));
         let asked = step(&forwarding, &outbox, Some(NODES[0]), 200);
-        answer(&outbox, asked[0], None, ErrorCode::NOT_CONTROLLER);
+        respond(&outbox, asked[0], None, ErrorCode::NOT_CONTROLLER);
         step(&forwarding, &outbox, Some(NODES[0]), 201);
         let asked = step(&forwarding, &outbox, Some(NODES[1]), 300);
-        answer(&outbox, asked[0], Some(b"response"), ErrorCode::NONE);
-        assert_eq!(poll(&mut ticket), None);
+        respond(&outbox, asked[0], Some(b"response"), ErrorCode::NONE);
+        assert_eq!(poll(&mut pending), None);
         step(&forwarding, &outbox, Some(NODES[1]), 301);
-        assert_eq!(poll(&mut ticket), Some(Ok(b"response".to_vec())));
+        assert_eq!(poll(&mut pending), Some(Ok(b"response".to_vec())));
         assert_eq!(forwarding.retry_at(), None);
     }
 
     #[test]
     fn nobody_waits_longer_than_a_minute() {
         let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
-        let mut tickets = [(); 2].map(|()| forwarding.add(request(1), at(0)).expect("there is room"));
+        let mut forwarded = [(); 2].map(|()| forwarding.add(request(1), at(0)).expect("there is room"));
         step(&forwarding, &outbox, None, WAIT_MS - 1);
-        assert!(tickets.iter_mut().all(|ticket| poll(ticket).is_none()));
+        assert!(forwarded.iter_mut().all(|pending| poll(pending).is_none()));
         step(&forwarding, &outbox, None, WAIT_MS);
-        assert!(tickets.iter_mut().all(|ticket| poll(ticket) == Some(Err(Failure::TimedOut))));
+        assert!(forwarded.iter_mut().all(|pending| poll(pending) == Some(Err(Failure::TimedOut))));
     }
 
     #[test]
     fn only_a_few_are_under_way_and_not_everything_can_wait() {
         let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
-        let mut tickets = (0..5).map(|_| forwarding.add(request(BYTES_MAX / 5), at(0))).collect::<Vec<_>>();
-        assert!(tickets.iter().all(Option::is_some) && forwarding.add(request(BYTES_MAX / 5), at(0)).is_none());
+        let mut pending = (0..5).map(|_| forwarding.add(request(BYTES_MAX / 5), at(0))).collect::<Vec<_>>();
+        assert!(pending.iter().all(Option::is_some) && forwarding.add(request(BYTES_MAX / 5), at(0)).is_none());
         let asked = step(&forwarding, &outbox, Some(NODES[0]), 0);
         assert_eq!(asked.len(), UNDER_WAY_MAX);
-        answer(&outbox, asked[0], None, ErrorCode::INVALID_REQUEST);
+        respond(&outbox, asked[0], None, ErrorCode::INVALID_REQUEST);
         assert_eq!(step(&forwarding, &outbox, Some(NODES[0]), 1).len(), 1);
-        assert_eq!(tickets[0].as_mut().and_then(poll), Some(Err(Failure::Refused)));
+        assert_eq!(pending[0].as_mut().and_then(poll), Some(Err(Failure::Refused)));
     }
 }

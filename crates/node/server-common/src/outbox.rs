@@ -265,7 +265,7 @@ impl RawResponse {
 
 /// The caller's handle to a request: it waits for the response.
 pub struct PendingResponse {
-    ticket: PendingResult<Result<RawResponse, NoResponse>>,
+    pending: PendingResult<Result<RawResponse, NoResponse>>,
     destination: Destination,
     deadline: Monotonic,
 }
@@ -280,8 +280,8 @@ impl PendingResponse {
     /// Returns the response, or the reason why there will be none. Until then a response wakes `waker`. The
     /// [`deadline`](Self::deadline) does not: the caller has to poll again at that time.
     pub fn poll(&mut self, now: Monotonic, waker: &Waker) -> Poll<Result<RawResponse, NoResponse>> {
-        match self.ticket.poll(waker) {
-            Poll::Ready(answer) => Poll::Ready(answer.unwrap_or(Err(NoResponse::Disconnected))),
+        match self.pending.poll(waker) {
+            Poll::Ready(response) => Poll::Ready(response.unwrap_or(Err(NoResponse::Disconnected))),
             Poll::Pending if self.deadline <= now => Poll::Ready(Err(NoResponse::TimedOut)),
             Poll::Pending => Poll::Pending,
         }
@@ -289,7 +289,7 @@ impl PendingResponse {
 
     /// Wakes `waker` when the response arrives, as [`poll`](Self::poll) does.
     pub fn register_waker(&self, waker: &Waker) {
-        self.ticket.register_waker(waker);
+        self.pending.register_waker(waker);
     }
 
     #[must_use]
@@ -366,8 +366,8 @@ impl Outbox {
         R: Request<'static> + Encode + Send + 'static,
     {
         let api = Api::of(ApiKey(R::KEY)).expect("every request has an API");
-        let (promise, ticket) = promise();
-        let asked = PendingResponse { ticket, destination, deadline };
+        let (promise, pending) = promise();
+        let asked = PendingResponse { pending, destination, deadline };
         let state = &mut *self.0.lock();
         let post = state.posts.entry(destination).or_default();
         if post.outgoing.len() >= WAITING_MAX {
@@ -460,10 +460,10 @@ impl Outbox {
     }
 
     /// Hands the response to the caller, or the reason why there is none.
-    pub fn complete(&self, correlation_id: i32, answer: Result<RawResponse, NoResponse>) {
+    pub fn complete(&self, correlation_id: i32, response: Result<RawResponse, NoResponse>) {
         let promise = self.0.lock().waiting.remove(&correlation_id);
         if let Some(promise) = promise {
-            promise.complete(answer);
+            promise.complete(response);
         }
     }
 
@@ -552,8 +552,8 @@ mod tests {
             );
         }
         for (asked, start) in asked.iter_mut().zip([7, 8]) {
-            let Poll::Ready(Ok(answer)) = poll(asked, 0) else { panic!("there is an answer") };
-            let response = answer.read::<AllocateProducerIdsRequest>().expect("it can be read");
+            let Poll::Ready(Ok(raw)) = poll(asked, 0) else { panic!("there is an answer") };
+            let response = raw.read::<AllocateProducerIdsRequest>().expect("it can be read");
             assert_eq!((response.error_code, response.producer_id_start), (ErrorCode::NONE, ProducerId(start)));
         }
     }

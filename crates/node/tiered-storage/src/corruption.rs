@@ -19,15 +19,15 @@ impl RemoteLogManager {
     pub(crate) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
         // A broker with an outdated mount would make the others upload everything again.
         let is_credible = corrupt.is_empty() || store.is_current(&self.expected_content(now.mono));
-        let news = {
+        let added = {
             let mut cache = self.segment_metadata.lock();
             let Some(copies) = cache.copies.get_mut(&copy.key) else { return };
             copies.clear_corrupt(copy.id, |known| !corrupt.contains(known));
-            let news: Vec<_> = corrupt.iter().filter(|offsets| copies.add_corrupt(copy.id, offsets)).collect();
+            let added: Vec<_> = corrupt.iter().filter(|offsets| copies.add_corrupt(copy.id, offsets)).collect();
             // One report replaces the whole copy.
-            news.into_iter().find(|offsets| is_credible && !copies.is_hopeless(offsets.start)).cloned()
+            added.into_iter().find(|offsets| is_credible && !copies.is_hopeless(offsets.start)).cloned()
         };
-        if let Some(offsets) = news {
+        if let Some(offsets) = added {
             tracing::warn!(
                 target: LOG_TARGET,
                 %copy, start = %offsets.start, end = %offsets.end,

@@ -129,7 +129,7 @@ impl RemoteLogManager {
         if expirer.hear(self, &Waker::from(Arc::clone(&self.expiring))) {
             return Step::Again;
         }
-        if self.has_news.swap(false, Ordering::Relaxed) || expirer.due <= now.mono {
+        if self.has_changes.swap(false, Ordering::Relaxed) || expirer.due <= now.mono {
             self.begin_round(&mut expirer, replicas, is_in_doubt, now);
         }
         let workers = self.threads(replicas, EXPIRATION_THREADS);
@@ -272,7 +272,7 @@ impl RemoteLogManager {
         cache.deleted.insert(topic, now);
         if cache.has_copies_of(topic) {
             drop(cache);
-            self.has_news.store(true, Ordering::Relaxed);
+            self.has_changes.store(true, Ordering::Relaxed);
             self.expiring.notify_one();
         }
     }

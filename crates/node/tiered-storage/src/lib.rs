@@ -155,7 +155,7 @@ pub struct RemoteLogManager {
     inspector: Mutex<Inspector>,
     expirer: Mutex<Expirer>,
     /// Whether the expirer should not wait for its next round. Its lock may be held for long.
-    has_news: AtomicBool,
+    has_changes: AtomicBool,
     forecast: Mutex<DiskForecast>,
     unreadable: Mutex<unreadable::UnreadableRecords>,
     /// What was done in the store.
@@ -194,7 +194,7 @@ impl RemoteLogManager {
             copier: Mutex::default(),
             inspector: Mutex::default(),
             expirer: Mutex::default(),
-            has_news: AtomicBool::new(false),
+            has_changes: AtomicBool::new(false),
             forecast: Mutex::default(),
             unreadable: Mutex::default(),
             activity: Activity::default(),
@@ -267,12 +267,12 @@ impl RemoteLogManager {
             Record::Changed { id, to: Some(State::Copied), at } => Some((at, key, id)),
             _ => None,
         };
-        let is_news = cache.copies.entry(key).or_default().replay(record, offset);
+        let is_new = cache.copies.entry(key).or_default().replay(record, offset);
         // Of two in the same millisecond, the later record counts.
-        if is_news && completed.is_some_and(|(at, ..)| cache.last.is_none_or(|(last, ..)| last <= at)) {
+        if is_new && completed.is_some_and(|(at, ..)| cache.last.is_none_or(|(last, ..)| last <= at)) {
             cache.last = completed;
         }
-        is_news
+        is_new
     }
 
     /// Tells a partition how far its copies reach.

@@ -35,7 +35,7 @@ const LOG_TARGET: &str = "milena_broker::replicas::remote::metadata";
 /// How long a fetch may wait for new records.
 const WAIT_MS: u64 = 5_000;
 /// How long a request may take beside that.
-const ANSWER_MS: u64 = 15_000;
+const RESPONSE_TIMEOUT_MS: u64 = 15_000;
 /// The pause after a failed request.
 const RETRY_MS: u64 = 200;
 /// The node reports a failure after this time without success.
@@ -99,7 +99,7 @@ pub(crate) struct Progress {
 impl RemoteLogManager {
     /// Writes a record about a partition's copies. The ticket resolves once it is committed and has been read back.
     pub(crate) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> PendingResult<()> {
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         let mut progress = self.progress.lock();
         let partition = metadata_partition(key, i32::try_from(progress.parts.len()).unwrap_or(i32::MAX));
         let value = record.encode(topic, key, self.broker);
@@ -114,7 +114,7 @@ impl RemoteLogManager {
         });
         drop(progress);
         self.metadata.notify_one();
-        ticket
+        pending
     }
 
     /// Whether any topic is tiered, so that the remote log metadata must stay.
@@ -164,7 +164,7 @@ impl RemoteLogManager {
         let waker = Waker::from(Arc::clone(&self.metadata));
         let mut changed = Vec::new();
         let leader = |partition: i32| topic.partitions.get(&partition).and_then(|partition| partition.leader);
-        let has_news = progress.hear(self, &mut changed, now, &waker);
+        let has_changes = progress.hear(self, &mut changed, now, &waker);
         progress.ask(&leader, outbox, now, &waker);
         progress.write(&leader, outbox, now, &waker);
         // The answer to the write may come after the record itself.
@@ -186,7 +186,7 @@ impl RemoteLogManager {
             }
         }
         // Others may wait for what was read.
-        if has_news { Step::Again } else { Step::SleepUntil(due) }
+        if has_changes { Step::Again } else { Step::SleepUntil(due) }
     }
 
     /// Whether this node leads the partition of the metadata topic that is about `key`.
@@ -265,36 +265,36 @@ impl Progress {
 
     /// Takes the responses to fetches, and applies the records in them. Returns whether there were any.
     fn hear(&mut self, remote: &RemoteLogManager, changed: &mut Vec<PartitionKey>, now: Now, waker: &Waker) -> bool {
-        let mut answered = Vec::new();
+        let mut completed = Vec::new();
         self.fetches.retain_mut(|(partitions, asked)| match asked.poll(now.mono, waker) {
             Poll::Pending => true,
-            Poll::Ready(answer) => {
-                answered.push((std::mem::take(partitions), answer));
+            Poll::Ready(response) => {
+                completed.push((std::mem::take(partitions), response));
                 false
             }
         });
         let mut ends = Vec::new();
         self.ends.retain_mut(|(partitions, asked)| match asked.poll(now.mono, waker) {
             Poll::Pending => true,
-            Poll::Ready(answer) => {
-                ends.push((std::mem::take(partitions), answer));
+            Poll::Ready(response) => {
+                ends.push((std::mem::take(partitions), response));
                 false
             }
         });
-        let has_news = !answered.is_empty() || !ends.is_empty();
-        for (partitions, answer) in ends {
+        let has_changes = !completed.is_empty() || !ends.is_empty();
+        for (partitions, response) in ends {
             partitions.iter().for_each(|partition| self.parts[*partition as usize].is_asked = false);
-            if self.take_ends(&answer).is_err() {
+            if self.take_ends(&response).is_err() {
                 self.retry_at = Some(now.mono.plus_ms(RETRY_MS));
             }
         }
-        for (partitions, answer) in answered {
+        for (partitions, response) in completed {
             partitions.iter().for_each(|partition| self.parts[*partition as usize].is_asked = false);
-            if self.take(remote, &answer, changed, now.mono).is_err() {
+            if self.take(remote, &response, changed, now.mono).is_err() {
                 self.retry_at = Some(now.mono.plus_ms(RETRY_MS));
             }
         }
-        has_news
+        has_changes
     }
 
     /// Answers for the records that have been written and read back.
@@ -307,8 +307,8 @@ impl Progress {
         self.writes.extract_if(.., is_read).for_each(|write| write.promise.complete(()));
     }
 
-    fn take_ends(&mut self, answer: &Result<RawResponse, NoResponse>) -> Result<(), NoResponse> {
-        let response = answer.as_ref().map_err(|error| *error)?.read::<ListOffsetsRequest<'_>>()?;
+    fn take_ends(&mut self, raw: &Result<RawResponse, NoResponse>) -> Result<(), NoResponse> {
+        let response = raw.as_ref().map_err(|error| *error)?.read::<ListOffsetsRequest<'_>>()?;
         let mut outcome = Ok(());
         for data in response.topics.iter().flat_map(|topic| &topic.partitions) {
             match self.parts.get_mut(usize::try_from(data.partition_index).unwrap_or(usize::MAX)) {
@@ -326,11 +326,11 @@ impl Progress {
     fn take(
         &mut self,
         remote: &RemoteLogManager,
-        answer: &Result<RawResponse, NoResponse>,
+        raw: &Result<RawResponse, NoResponse>,
         changed: &mut Vec<PartitionKey>,
         now: Monotonic,
     ) -> Result<(), NoResponse> {
-        let response = answer.as_ref().map_err(|error| *error)?.read::<FetchRequest<'_>>()?;
+        let response = raw.as_ref().map_err(|error| *error)?.read::<FetchRequest<'_>>()?;
         let mut outcome = if response.error_code.is_none() { Ok(()) } else { Err(NoResponse::Unreadable) };
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let Some(part) = self.parts.get_mut(usize::try_from(data.partition_index).unwrap_or(usize::MAX)) else {
@@ -416,7 +416,7 @@ impl Progress {
                 ..FetchRequest::default()
             };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: false } };
-            let asked = outbox.send(destination, request, now.mono.plus_ms(WAIT_MS + ANSWER_MS));
+            let asked = outbox.send(destination, request, now.mono.plus_ms(WAIT_MS + RESPONSE_TIMEOUT_MS));
             asked.register_waker(waker);
             partitions.iter().for_each(|index| self.parts[*index as usize].is_asked = true);
             self.fetches.push((partitions, asked));
@@ -427,8 +427,8 @@ impl Progress {
     fn write(&mut self, leader: &dyn Fn(i32) -> Option<BrokerId>, outbox: &Outbox, now: Now, waker: &Waker) {
         for write in &mut self.writes {
             if let WriteState::Asked(asked) = &mut write.state {
-                let Poll::Ready(answer) = asked.poll(now.mono, waker) else { continue };
-                let result = answer.map_err(|error| error.to_string()).and_then(|answer| written_at(&answer));
+                let Poll::Ready(response) = asked.poll(now.mono, waker) else { continue };
+                let result = response.map_err(|error| error.to_string()).and_then(|response| written_at(&response));
                 write.is_time_refused |= result == Ok(Err(ErrorCode::INVALID_TIMESTAMP));
                 write.state = match result.and_then(|written| written.map_err(|code| code.message().to_owned())) {
                     Ok(offset) => WriteState::Written(offset),
@@ -460,9 +460,10 @@ impl Progress {
             }];
             let topic_data =
                 vec![TopicProduceData { name: REMOTE_LOG_METADATA.into(), topic_id: self.topic_id, partition_data }];
-            let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: ANSWER_MS as i32, topic_data };
+            let request =
+                ProduceRequest { transactional_id: None, acks: -1, timeout_ms: RESPONSE_TIMEOUT_MS as i32, topic_data };
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: true } };
-            let asked = outbox.send(destination, request, now.mono.plus_ms(2 * ANSWER_MS));
+            let asked = outbox.send(destination, request, now.mono.plus_ms(2 * RESPONSE_TIMEOUT_MS));
             asked.register_waker(waker);
             write.state = WriteState::Asked(asked);
         }
@@ -510,12 +511,12 @@ fn ask_for_offsets(
     let topics = vec![ListOffsetsTopic { name: REMOTE_LOG_METADATA.into(), partitions }];
     let request = ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..ListOffsetsRequest::default() };
     let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: false } };
-    outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS))
+    outbox.send(destination, request, now.mono.plus_ms(RESPONSE_TIMEOUT_MS))
 }
 
 /// The offset of a record that was written.
-fn written_at(answer: &RawResponse) -> Result<Result<Offset, ErrorCode>, String> {
-    let response = answer.read::<ProduceRequest<'_>>().map_err(|error| error.to_string())?;
+fn written_at(raw: &RawResponse) -> Result<Result<Offset, ErrorCode>, String> {
+    let response = raw.read::<ProduceRequest<'_>>().map_err(|error| error.to_string())?;
     match response.responses.first().and_then(|topic| topic.partition_responses.first()) {
         Some(result) if result.error_code == ErrorCode::NONE => Ok(Ok(result.base_offset)),
         Some(result) => Ok(Err(result.error_code)),

@@ -102,7 +102,7 @@ impl RemoteLog for RemoteLogManager {
         self.copy_soon(key);
         self.inspect(key);
         if has_retention_changed {
-            self.has_news.store(true, Ordering::Relaxed);
+            self.has_changes.store(true, Ordering::Relaxed);
             self.expiring.notify_one();
         }
     }

@@ -44,13 +44,13 @@ pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
 }
 
 async fn connection(stream: TcpStream, pages: &Pages, seat: &mut ConnectionSlot) -> io::Result<()> {
-    let answer = |request| std::future::ready(pages.answer(&request));
+    let response = |request| std::future::ready(pages.answer(&request));
     let Some(config) = pages.shared.certificates.server_configs(certificates::HTTP) else {
-        return http::exchange(stream, answer).await.map_err(io::Error::other);
+        return http::exchange(stream, response).await.map_err(io::Error::other);
     };
     let stream = timeout(CLIENT_TIMEOUT, tls::accept(stream, config)).await??;
     if stream.get_ref().1.peer_certificates().is_some() {
         seat.note_login();
     }
-    http::exchange(stream, answer).await.map_err(io::Error::other)
+    http::exchange(stream, response).await.map_err(io::Error::other)
 }

@@ -40,12 +40,12 @@ impl<T> PerListener<T> {
         let Ok(place) = Arc::clone(&self.waiting).try_acquire_owned() else {
             return Err(Failure::Unavailable(format!("{WAITING_MAX} authentications are already pending"))).into();
         };
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         identity::spawn(async move {
             promise.complete(reply.await);
             drop(place);
         });
-        Reply::later(ticket)
+        Reply::later(pending)
     }
 }
 

@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_name_server_that_is_silent_takes_one_thread_for_each_name() {
-        let ((begin, begun), (answer, answered)) = (mpsc::channel(), mpsc::channel());
+        let ((begin, begun), (response, answered)) = (mpsc::channel(), mpsc::channel());
         let answered = Mutex::new(answered);
         let resolver = Arc::new(Resolver::new(move |name| {
             if name == "silent" {
@@ -128,7 +128,7 @@ mod tests {
         let waits = [ask(), ask()];
         Builder::new_current_thread().build().expect("a runtime").block_on(async {
             assert_eq!(resolver.addresses("other", 1).await.expect("it is known"), found(1));
-            answer.send(()).expect("there is a lookup");
+            response.send(()).expect("there is a lookup");
             for wait in waits {
                 assert_eq!(wait.await.expect("it is known now"), found(9092));
             }

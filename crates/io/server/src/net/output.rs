@@ -376,7 +376,7 @@ mod tests {
 
     /// A response of four bytes with a range of `len` bytes after the third, and the bytes that a client should
     /// receive.
-    fn answer(dir: &tempfile::TempDir, len: usize) -> (ResponseFrame, Vec<u8>) {
+    fn file_response(dir: &tempfile::TempDir, len: usize) -> (ResponseFrame, Vec<u8>) {
         let content: Vec<u8> = (0..len + 100).map(|i| (i % 251) as u8).collect();
         let path = dir.path().join("file");
         std::fs::write(&path, &content).unwrap();
@@ -391,7 +391,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         // The last one gets the memory of the one before.
         for len in [0, 1, 61, COPIED_RANGE_MAX as usize, 40_000] {
-            let (response, seen) = answer(&dir, len);
+            let (response, seen) = file_response(&dir, len);
             let mut output = Output::default();
             output.push(response).unwrap();
             assert!(matches!(&output.chunks[0], Chunk::Bytes(bytes, from) if bytes[*from..] == seen), "{len} bytes");
@@ -406,9 +406,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut output = Output::default();
         for _ in 0..100 {
-            output.push(answer(&dir, COPIED_RANGE_MAX as usize).0).unwrap();
+            output.push(file_response(&dir, COPIED_RANGE_MAX as usize).0).unwrap();
         }
-        output.push(answer(&dir, COPIED_RANGE_MAX as usize + 1).0).unwrap();
+        output.push(file_response(&dir, COPIED_RANGE_MAX as usize + 1).0).unwrap();
         let bytes = |chunk: &Chunk| if let Chunk::Bytes(bytes, _) = chunk { bytes.len() } else { 0 };
         assert!(output.chunks.iter().map(bytes).sum::<usize>() < COPIED_MAX + 1000);
         let files = output.chunks.iter().filter(|chunk| matches!(chunk, Chunk::File(_))).count();
@@ -423,7 +423,7 @@ mod tests {
         let found_cold = (0..50).any(|_| {
             let dir = tempfile::tempdir().unwrap();
             [1, COPIED_RANGE_MAX as usize, 3 * CACHE_CHECK_WINDOW as usize + 4711]
-                .map(|len| send_after_eviction(&runtime, answer(&dir, len)))
+                .map(|len| send_after_eviction(&runtime, file_response(&dir, len)))
                 .contains(&true)
         });
         assert!(found_cold || !can_evict(), "everything was sent as if it were in the page cache");
@@ -476,7 +476,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
         let (_entered, dir) = (runtime.enter(), tempfile::tempdir().unwrap());
         for len in [1, COPIED_MAX, 3 * COPIED_MAX + 4711] {
-            let (mut response, seen) = answer(&dir, len);
+            let (mut response, seen) = file_response(&dir, len);
             let file = &mut response.ranges[0].1.file;
             *file = Arc::new(FarFile(Arc::clone(file), Mutex::default()));
             assert!(send(&runtime, (response, seen)), "{len} bytes");
@@ -489,7 +489,7 @@ mod tests {
             tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_time().build().unwrap()
         });
         let (_entered, dir) = (runtime.enter(), tempfile::tempdir().unwrap());
-        let local = answer(&dir, 1).0.ranges.remove(0).1;
+        let local = file_response(&dir, 1).0.ranges.remove(0).1;
         let far = Arc::new(FarFile(Arc::clone(&local.file), Mutex::default()));
         let silence = far.1.lock();
         let download =
@@ -502,9 +502,9 @@ mod tests {
     }
 
     /// Whether a range was found not to be in the page cache.
-    fn send_after_eviction(runtime: &tokio::runtime::Runtime, answer: (ResponseFrame, Vec<u8>)) -> bool {
-        evict(&answer.0.ranges[0].1);
-        send(runtime, answer)
+    fn send_after_eviction(runtime: &tokio::runtime::Runtime, response: (ResponseFrame, Vec<u8>)) -> bool {
+        evict(&response.0.ranges[0].1);
+        send(runtime, response)
     }
 
     /// Checks what a client receives. Returns whether a range had to be brought in.
@@ -547,7 +547,7 @@ mod tests {
     fn can_evict() -> bool {
         let dir = tempfile::tempdir().unwrap();
         (0..50).any(|_| {
-            let (response, _) = answer(&dir, CACHE_CHECK_WINDOW as usize);
+            let (response, _) = file_response(&dir, CACHE_CHECK_WINDOW as usize);
             let range = &response.ranges[0].1;
             evict(range);
             read_cached(descriptor(range).unwrap(), &mut [0], range.position) == Err(Errno::AGAIN)
@@ -557,7 +557,7 @@ mod tests {
     #[test]
     fn a_file_that_is_too_short_ends_the_connection() {
         let dir = tempfile::tempdir().unwrap();
-        let (response, _) = answer(&dir, 1000);
+        let (response, _) = file_response(&dir, 1000);
         std::fs::write(dir.path().join("file"), b"short").unwrap();
         let error = Output::default().push(response).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

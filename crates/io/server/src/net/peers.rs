@@ -79,7 +79,7 @@ const TOLD_EVERY_MS: u64 = 10_000;
 const UNDER_WAY_MAX: usize = 5;
 
 /// The largest response to accept. A fetch returns at least one batch, however large.
-const ANSWER_BYTES_MAX: usize = 1 << 30;
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// The largest response to ApiVersions or a SASL request.
 const HANDSHAKE_BYTES_MAX: usize = 1 << 20;
@@ -88,7 +88,7 @@ const HANDSHAKE_BYTES_MAX: usize = 1 << 20;
 const FIRST_READ: usize = 64 << 10;
 
 /// After a response of up to this size, reserve memory for another one of the same size.
-const SMALL_ANSWER_MAX: usize = 256 << 10;
+const SMALL_RESPONSE_MAX: usize = 256 << 10;
 
 /// After which part of its login's lifetime a connection is replaced.
 const RENEWED_PERCENT: u64 = 85;
@@ -454,7 +454,7 @@ impl Link {
                         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
                     }
                     check_certificate()?;
-                    self.take_answers(&mut received, under_way)?;
+                    self.take_responses(&mut received, under_way)?;
                 }
                 () = async { match renewal { Some(left) => sleep(left).await, None => pending().await } } => {}
                 () = async { match oldest { Some(left) => sleep(left).await, None => pending().await } } => {
@@ -470,11 +470,11 @@ impl Link {
     }
 
     /// Hands complete responses to the outbox.
-    fn take_answers(&self, received: &mut Vec<u8>, under_way: &mut VecDeque<UnderWay>) -> io::Result<()> {
-        while let Some(frame) = take_frame(received, ANSWER_BYTES_MAX)? {
-            let answered = frame[api::FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
+    fn take_responses(&self, received: &mut Vec<u8>, under_way: &mut VecDeque<UnderWay>) -> io::Result<()> {
+        while let Some(frame) = take_frame(received, RESPONSE_BYTES_MAX)? {
+            let received_id = frame[api::FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
             match under_way.front() {
-                Some(&(correlation_id, version, _)) if answered == Some(correlation_id) => {
+                Some(&(correlation_id, version, _)) if received_id == Some(correlation_id) => {
                     if let Some(metrics) = self.to_controllers() {
                         metrics.responses.add(1);
                         metrics.bytes_in.add(frame.len() as u64);
@@ -489,9 +489,9 @@ impl Link {
     }
 
     fn deliver(&self, correlation_id: i32, response: RawResponse) {
-        let answer = || self.node.outbox.complete(correlation_id, Ok(response));
-        let Some(pool) = &self.pool else { return answer() };
-        self.node.replicas.fetchers.deliver(answer);
+        let complete = || self.node.outbox.complete(correlation_id, Ok(response));
+        let Some(pool) = &self.pool else { return complete() };
+        self.node.replicas.fetchers.deliver(complete);
         // A task of its own: if a disk hangs, this connection has to serve the other partitions.
         let (node, clock, own) = (Arc::clone(&self.node), self.clock, Arc::clone(pool));
         let write = async move {
@@ -571,8 +571,8 @@ async fn ask_versions(stream: &mut Stream, node: &Node) -> io::Result<NodeApiVer
     let frame = api::request_frame(&request, API_VERSIONS_VERSION, 0, None).map_err(|_| unreadable())?;
     stream.write_all(&frame).await?;
     let frame = read_frame(stream).await?;
-    let answered = api::decode_response::<ApiVersionsRequest<'_>>(&frame[api::FRAME_SIZE_LEN..], API_VERSIONS_VERSION);
-    let (_, response) = answered.map_err(|_| unreadable())?;
+    let decoded = api::decode_response::<ApiVersionsRequest<'_>>(&frame[api::FRAME_SIZE_LEN..], API_VERSIONS_VERSION);
+    let (_, response) = decoded.map_err(|_| unreadable())?;
     Ok(NodeApiVersions::listed(
         response.api_keys.iter().map(|api| (ApiKey(api.api_key), api.min_version, api.max_version)),
     ))
@@ -608,7 +608,7 @@ fn take_frame(received: &mut Vec<u8>, size_max: usize) -> io::Result<Option<Vec<
     };
     // A follower's next response often has a similar size, and then fits into one read. After a large response, fresh
     // memory would cost more than extra reads save: the allocator can reuse this one's memory by then.
-    let ahead = if size <= SMALL_ANSWER_MAX { 2 * size } else { 0 };
+    let ahead = if size <= SMALL_RESPONSE_MAX { 2 * size } else { 0 };
     let mut next = Vec::with_capacity(ahead.max(received.len() - size));
     next.extend_from_slice(&received[size..]);
     received.truncate(size);

@@ -130,8 +130,8 @@ impl SecurityConfigs {
         let image = self.image();
         let new = Arc::new(self.resolve(self.metadata_cache.config_layers(&image)));
         let last = self.resolved.lock().replace(Arc::clone(&new));
-        let is_news = |config: &&_| last.as_ref().is_none_or(|last| !last.unresolved().contains(config));
-        for error in new.unresolved().iter().filter(is_news) {
+        let is_new = |config: &&_| last.as_ref().is_none_or(|last| !last.unresolved().contains(config));
+        for error in new.unresolved().iter().filter(is_new) {
             match error.is_kept {
                 true => tracing::error!(%error, "cannot resolve a config; keeping its previous value"),
                 false => tracing::error!(%error, "cannot resolve a dynamic config, so it has no value"),

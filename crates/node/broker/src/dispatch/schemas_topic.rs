@@ -17,16 +17,16 @@ use crate::node::Node;
 pub(super) fn track_creation(
     node: &Node,
     cx: &RequestContext<'_>,
-    answer: ResponseAction,
+    action: ResponseAction,
     now: Monotonic,
 ) -> ResponseAction {
     // Anybody can claim the client id, but only nodes are exempt from quotas.
     let is_registry = cx.client_id.as_ref().is_some_and(|id| *id == REGISTRY_CLIENT_ID) && cx.is_quota_exempt();
     if !is_registry || cx.envelope.is_some() {
-        return answer;
+        return action;
     }
     let (failures, version) = (Arc::clone(&node.replicas.failures), cx.version());
-    answer.modify_frame(now, move |response, now| {
+    action.modify_frame(now, move |response, now| {
         let frame = response.bytes.get(FRAME_SIZE_LEN..).unwrap_or_default();
         if let Ok((_, response)) = api::decode_response::<CreateTopicsRequest<'_>>(frame, version)
             && let Some(result) = response.topics.iter().find(|result| result.name == SCHEMAS)

@@ -42,8 +42,8 @@ pub(crate) fn handle(
         partitions: Partitions::from([(topic.name.clone(), SortedSet::from([partition]))]),
         client_version: 0,
     };
-    let (version, ticket) = (cx.version(), node.coordinators.transactions.submit(Request::Add(add), now));
-    Gather::reply(vec![ticket], move |responses| {
+    let (version, pending) = (cx.version(), node.coordinators.transactions.submit(Request::Add(add), now));
+    Gather::reply(vec![pending], move |responses| {
         let [Response::Done(result)] = &responses[..] else {
             unreachable!("an AddOffsetsToTxn was answered with {responses:?}")
         };

@@ -56,8 +56,8 @@ pub(crate) fn handle(
     let image = node.image();
     let client_version = if version >= 4 { 2 } else { 0 };
     let asked = transactions.into_iter().map(|transaction| ask(node, &image, transaction, client_version, now));
-    let (tickets, asked) = asked.unzip::<_, _, Vec<_>, Vec<_>>();
-    Gather::reply(tickets, move |responses| {
+    let (pending, asked) = asked.unzip::<_, _, Vec<_>, Vec<_>>();
+    Gather::reply(pending, move |responses| {
         let results = asked.into_iter().zip(responses).map(|(asked, response)| result(asked, &response, version));
         if version >= 4 {
             return AddPartitionsToTxnResponse { results_by_transaction: results.collect(), ..Default::default() };
@@ -85,7 +85,7 @@ fn ask(
             }
         }
     }
-    let ticket = if unknown.is_empty() {
+    let pending = if unknown.is_empty() {
         let producer = Producer { id: transaction.producer_id, epoch: transaction.producer_epoch };
         let transactional_id = transaction.transactional_id.to_text().into_owned();
         let add = Add { transactional_id, producer, partitions, client_version };
@@ -93,16 +93,16 @@ fn ask(
             .transactions
             .submit(if transaction.verify_only { Request::Verify(add) } else { Request::Add(add) }, now)
     } else {
-        let (kept, ticket) = promise();
+        let (kept, pending) = promise();
         kept.complete(Response::Done(Err(ErrorCode::OPERATION_NOT_ATTEMPTED)));
-        ticket
+        pending
     };
     let topics = transaction
         .topics
         .into_iter()
         .map(|topic| AddPartitionsToTxnTopic { name: topic.name.into_owned(), partitions: topic.partitions });
     let transactional_id = transaction.transactional_id.into_owned();
-    (ticket, Asked { transactional_id, topics: topics.collect(), unknown })
+    (pending, Asked { transactional_id, topics: topics.collect(), unknown })
 }
 
 fn result(asked: Asked, response: &Response, version: i16) -> AddPartitionsToTxnResult<'static> {

@@ -28,21 +28,21 @@ pub(crate) fn handle(
         return ConsumerGroupDescribeResponse { throttle_time_ms: 0, groups: groups.collect() }.into();
     }
     let with_operations = request.include_authorized_operations;
-    let ask = |id| node.coordinators.groups.ticket(cx.into(), id, Body::ConsumerGroupDescribe(vec![id.clone()]), now);
+    let ask = |id| node.coordinators.groups.schedule(cx.into(), id, Body::ConsumerGroupDescribe(vec![id.clone()]), now);
     Gather::reply(request.group_ids.iter().map(ask), move |responses| {
-        let mut answer = ConsumerGroupDescribeResponse::default();
+        let mut merged = ConsumerGroupDescribeResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.
-        answer.groups.reserve_exact(responses.len());
+        merged.groups.reserve_exact(responses.len());
         for response in responses {
             let Response::ConsumerGroupDescribe(groups) = response else {
                 unreachable!("a ConsumerGroupDescribe was answered with {response:?}")
             };
-            answer.groups.extend(groups);
+            merged.groups.extend(groups);
         }
         if with_operations {
-            let known = answer.groups.iter_mut().filter(|group| group.error_code == ErrorCode::NONE);
+            let known = merged.groups.iter_mut().filter(|group| group.error_code == ErrorCode::NONE);
             known.for_each(|group| group.authorized_operations = metadata::AUTHORIZED_GROUP);
         }
-        answer
+        merged
     })
 }

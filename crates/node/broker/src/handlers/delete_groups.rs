@@ -47,8 +47,8 @@ fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Res
             ShareResponse::Refused(error, _) => return Reply::Now(refused(id, error)),
             other => unreachable!("the end of a group was answered with {other:?}"),
         };
-        let tickets = shares.ask_about(&Arc::from(&*id.to_text()), &topics, &share_state::Body::Delete, now);
-        let forgotten = Gather::reply(tickets, |results| {
+        let pending = shares.ask_about(&Arc::from(&*id.to_text()), &topics, &share_state::Body::Delete, now);
+        let forgotten = Gather::reply(pending, |results| {
             results.iter().map(|result| result.error).find(|error| !error.is_none()).unwrap_or(ErrorCode::NONE)
         });
         forgotten.and_then(now, move |error, now| {

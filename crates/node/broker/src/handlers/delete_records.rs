@@ -71,8 +71,8 @@ pub(crate) fn handle(
             (result.low_watermark, result.error_code) = match deleted {
                 Ok((old, DeletedRecords { start, dir, followers_deleted: by_followers })) => {
                     moved.extend((start > old).then_some((asked.partition_index, old, start)));
-                    if let CommitStatus::Pending(ticket) = by_followers {
-                        waits.push((place, ticket));
+                    if let CommitStatus::Pending(pending) = by_followers {
+                        waits.push((place, pending));
                     }
                     if let Some(dir) = dir {
                         match dirs.iter_mut().find(|(known, _)| Arc::ptr_eq(known, &dir)) {
@@ -97,8 +97,8 @@ pub(crate) fn handle(
     let mut response = DeleteRecordsResponse { throttle_time_ms: 0, topics };
     let deadline = now.mono.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
     // Save once all starts have moved, so that each directory writes only one checkpoint.
-    let tickets = dirs.iter().map(|(dir, _)| node.replicas.log_starts.save(dir)).collect::<Vec<_>>();
-    Gather::reply(tickets, |saved| saved).and_then(now, move |saved, _| {
+    let checkpoints = dirs.iter().map(|(dir, _)| node.replicas.log_starts.save(dir)).collect::<Vec<_>>();
+    Gather::reply(checkpoints, |saved| saved).and_then(now, move |saved, _| {
         for ((_, places), saved) in dirs.iter().zip(saved) {
             if let Err(code) = saved {
                 places.iter().for_each(|place| refuse(&mut response, *place, code));
@@ -129,8 +129,8 @@ impl DelayedOperation for Waiting {
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { response, waits, deadline } = self;
-        waits.retain_mut(|(place, ticket)| {
-            let error = match ticket.poll(waker) {
+        waits.retain_mut(|(place, pending)| {
+            let error = match pending.poll(waker) {
                 Poll::Pending if now.mono >= *deadline => ErrorCode::REQUEST_TIMED_OUT,
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,

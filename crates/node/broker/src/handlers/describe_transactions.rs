@@ -25,9 +25,9 @@ pub(crate) fn handle(
         let transactional_id = id.to_text().into_owned();
         node.coordinators.transactions.submit(Request::Describe { transactional_id, room: &room }, now)
     };
-    let tickets = request.transactional_ids.iter().map(ask).collect::<Vec<_>>();
+    let pending = request.transactional_ids.iter().map(ask).collect::<Vec<_>>();
     let ids = request.transactional_ids.into_iter().map(Str::into_owned).collect::<Vec<_>>();
-    Gather::reply(tickets, |responses| {
+    Gather::reply(pending, |responses| {
         let states = ids.into_iter().zip(responses).map(|(id, response)| match response {
             Response::Described(Ok(transaction)) => described(id, &transaction),
             Response::Described(Err(error_code)) => {

@@ -21,12 +21,12 @@ pub(crate) fn handle(
     request: ListGroupsRequest<'_>,
     now: Now,
 ) -> Reply<ListGroupsResponse<'static>> {
-    let tickets = node.coordinators.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
-    Gather::reply(tickets, |responses| {
-        let mut answer = ListGroupsResponse::default();
+    let pending = node.coordinators.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
+    Gather::reply(pending, |responses| {
+        let mut merged = ListGroupsResponse::default();
         for response in responses {
             match response {
-                Response::ListGroups(Ok(groups)) => answer.groups.extend(groups),
+                Response::ListGroups(Ok(groups)) => merged.groups.extend(groups),
                 Response::ListGroups(Err(ErrorCode::NOT_COORDINATOR)) => {}
                 Response::ListGroups(Err(error_code)) => {
                     return ListGroupsResponse { error_code, ..ListGroupsResponse::default() };
@@ -34,6 +34,6 @@ pub(crate) fn handle(
                 other => unreachable!("a ListGroups was answered with {other:?}"),
             }
         }
-        answer
+        merged
     })
 }

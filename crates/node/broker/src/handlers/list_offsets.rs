@@ -78,7 +78,7 @@ pub(crate) fn handle(
     let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
     // For others than consumers, the isolation level has no meaning in Apache Kafka.
     let search = Search { replicas, permissions, version, isolation, replica_id, lock_timeout };
-    let response = search.answer(&request);
+    let response = search.build_response(&request);
     if !is_incomplete(&response) {
         return response.into();
     }
@@ -111,7 +111,7 @@ struct Search {
 }
 
 impl Search {
-    fn answer(&self, request: &ListOffsetsRequest<'_>) -> ListOffsetsResponse<'static> {
+    fn build_response(&self, request: &ListOffsetsRequest<'_>) -> ListOffsetsResponse<'static> {
         let twice = named_twice(&request.topics);
         let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
             name: topic.name.clone().into_owned(),
@@ -177,11 +177,11 @@ impl Search {
     fn partitions(&self, topic: &ListOffsetsTopic<'_>, twice: &SortedSet<i32>) -> Vec<ListOffsetsPartitionResponse> {
         let key = TopicKey::Name(topic.name.to_text().into());
         let mut refused = SortedSet::new();
-        let answer = |asked: &ListOffsetsPartition| match asked.partition_index {
+        let response = |asked: &ListOffsetsPartition| match asked.partition_index {
             index if twice.contains(&index) => refused.insert(index).then(|| failed(index, ErrorCode::INVALID_REQUEST)),
             _ => Some(self.partition(&key, asked, None)),
         };
-        topic.partitions.iter().filter_map(answer).collect()
+        topic.partitions.iter().filter_map(response).collect()
     }
 
     /// Answers for one partition. `waiter` gets its news from now on.

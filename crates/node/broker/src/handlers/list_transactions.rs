@@ -58,17 +58,17 @@ pub(crate) fn handle(
         room: &room,
     };
     let host = &node.coordinators.transactions.runtime;
-    let tickets = host.partitions().into_iter().map(|index| host.submit_to(index, Request::List(filter), now));
-    let tickets = tickets.collect::<Vec<_>>();
+    let pending = host.partitions().into_iter().map(|index| host.submit_to(index, Request::List(filter), now));
+    let pending = pending.collect::<Vec<_>>();
     if is_too_complex.get() {
         return refused(ErrorCode::INVALID_REGULAR_EXPRESSION).into();
     }
-    Gather::reply(tickets, |responses| {
-        let mut answer = ListTransactionsResponse { unknown_state_filters, ..ListTransactionsResponse::default() };
+    Gather::reply(pending, |responses| {
+        let mut merged = ListTransactionsResponse { unknown_state_filters, ..ListTransactionsResponse::default() };
         for response in responses {
             match response {
                 Response::Listed(Ok(listed)) => {
-                    answer.transaction_states.extend(listed.into_iter().map(|one| TransactionState {
+                    merged.transaction_states.extend(listed.into_iter().map(|one| TransactionState {
                         transactional_id: one.transactional_id.to_string().into(),
                         producer_id: one.producer_id,
                         transaction_state: one.status.name().into(),
@@ -81,6 +81,6 @@ pub(crate) fn handle(
                 other => unreachable!("a ListTransactions was answered with {other:?}"),
             }
         }
-        answer
+        merged
     })
 }

@@ -61,24 +61,24 @@ pub(crate) fn handle(
     let listener = &*cx.peer.listener;
     let permissions = cx.permissions.as_ref();
     let teller = Teller { image: &image, listener, version, with_operations, permissions };
-    let mut answered = Answered { teller, topics: Vec::new(), ids: SortedSet::new() };
+    let mut builder = TopicsBuilder { teller, topics: Vec::new(), ids: SortedSet::new() };
     let mut new = SortedSet::new();
     if all {
         let may_see = |topic: &&Arc<TopicImage>| cx.is_authorized(Operation::Describe, Resource::topic(&topic.name));
         if permissions.is_none_or(|permissions| permissions.sees_any(ResourceKind::Topic)) {
-            image.topics.iter().filter(may_see).for_each(|topic| answered.known(topic));
+            image.topics.iter().filter(may_see).for_each(|topic| builder.known(topic));
         }
     } else {
         let may_create = (version < 4 || request.allow_auto_topic_creation) && node.config.logs.auto_create_topics;
         let mut seen = SortedSet::new();
         for asked in request.topics.unwrap_or_default() {
             if !asked.topic_id.is_zero() {
-                answered.by_id(asked.topic_id, asked.name.as_ref());
+                builder.by_id(asked.topic_id, asked.name.as_ref());
                 continue;
             }
             let Some(name) = asked.name else {
                 let code = if version >= 12 { ErrorCode::UNKNOWN_SERVER_ERROR } else { ErrorCode::INVALID_REQUEST };
-                answered.failed(code, (version < 12).then_some(Str::EMPTY), Uuid::ZERO);
+                builder.failed(code, (version < 12).then_some(Str::EMPTY), Uuid::ZERO);
                 continue;
             };
             if !seen.insert(name.clone().into_owned()) {
@@ -86,14 +86,14 @@ pub(crate) fn handle(
             }
             let text = name.to_text();
             let mut refuse = || {
-                answered.failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name.clone().into_owned()), Uuid::ZERO);
+                builder.failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name.clone().into_owned()), Uuid::ZERO);
             };
             if !cx.authorize(Operation::Describe, Resource::topic(&text)) {
                 refuse();
             } else if let Some(topic) = image.topics.by_name(&text) {
-                answered.known(topic);
+                builder.known(topic);
             } else if topic_name::check(&text).is_err() {
-                answered.missing(ErrorCode::INVALID_TOPIC_EXCEPTION, &name);
+                builder.missing(ErrorCode::INVALID_TOPIC_EXCEPTION, &name);
             } else if may_create
                 && !cx.is_authorized(Operation::Create, Resource::CLUSTER)
                 && !cx.authorize(Operation::Create, Resource::topic(&text))
@@ -109,11 +109,11 @@ pub(crate) fn handle(
                 {
                     new.insert(text.into_owned());
                 }
-                answered.missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &name);
+                builder.missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &name);
             }
         }
     }
-    let topics = answered.topics;
+    let topics = builder.topics;
     let response = MetadataResponse {
         brokers: teller.brokers(&topics),
         cluster_id: Some(node.cluster_id.clone().into()),
@@ -133,16 +133,16 @@ pub(crate) fn handle(
         return response.into();
     }
     let deadline = now.mono.plus_ms(NEW_TOPICS_MS);
-    let ticket = node.controller_clients.auto_topic_creation.wait_for(new, deadline);
-    let Some(ticket) = ticket else { return response.into() };
+    let creation = node.controller_clients.auto_topic_creation.wait_for(new, deadline);
+    let Some(creation) = creation else { return response.into() };
     let (metadata_cache, listener) = (Arc::clone(&node.metadata_cache), Arc::clone(&cx.peer.listener));
     let permissions = cx.permissions.clone();
-    Reply::later(Held { ticket, deadline, metadata_cache, listener, version, with_operations, permissions, response })
+    Reply::later(Held { creation, deadline, metadata_cache, listener, version, with_operations, permissions, response })
 }
 
 /// An answer that waits for topics which are being made.
 struct Held {
-    ticket: PendingResult<()>,
+    creation: PendingResult<()>,
     deadline: Monotonic,
     metadata_cache: Arc<MetadataCache>,
     listener: Arc<str>,
@@ -157,7 +157,7 @@ impl DelayedOperation for Held {
     type Output = MetadataResponse<'static>;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
-        if self.ticket.poll(waker).is_pending() && now.mono < self.deadline {
+        if self.creation.poll(waker).is_pending() && now.mono < self.deadline {
             return Poll::Pending;
         }
         let image = self.metadata_cache.image();
@@ -182,14 +182,14 @@ impl DelayedOperation for Held {
     }
 }
 
-struct Answered<'i> {
+struct TopicsBuilder<'i> {
     teller: Teller<'i>,
     topics: Vec<MetadataResponseTopic<'static>>,
     /// The ids of `topics`.
     ids: SortedSet<Uuid>,
 }
 
-impl Answered<'_> {
+impl TopicsBuilder<'_> {
     fn by_id(&mut self, id: Uuid, name: Option<&Str<'_>>) {
         if self.ids.contains(&id) {
             return;

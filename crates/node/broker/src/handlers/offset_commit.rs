@@ -18,10 +18,10 @@ pub(crate) fn handle(
     now: Now,
 ) -> Reply<OffsetCommitResponse<'static>> {
     let group = request.group_id.clone();
-    let answer = expect_response!(OffsetCommit);
+    let convert = expect_response!(OffsetCommit);
     // The log never names the commits of members.
     if request.generation_id_or_member_epoch >= 0 {
-        return node.coordinators.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, answer);
+        return node.coordinators.groups.submit(cx.into(), &group, Body::OffsetCommit(request), now, convert);
     }
-    node.coordinators.groups.submit_audited(cx, &group, Body::OffsetCommit(request), now, answer)
+    node.coordinators.groups.submit_audited(cx, &group, Body::OffsetCommit(request), now, convert)
 }

@@ -29,11 +29,11 @@ pub(crate) fn handle(
     let require_stable = request.require_stable;
     let asked = if version >= 8 { request.groups } else { vec![in_later_form(&request)] };
     let names = if version == 1 { named_partitions(&asked[0]) } else { Vec::new() };
-    let tickets = asked.into_iter().map(|group| {
+    let pending = asked.into_iter().map(|group| {
         let id = group.group_id.clone();
-        node.coordinators.groups.ticket(cx.into(), &id, Body::OffsetFetch { group, require_stable }, now)
+        node.coordinators.groups.schedule(cx.into(), &id, Body::OffsetFetch { group, require_stable }, now)
     });
-    Gather::reply(tickets, move |responses| {
+    Gather::reply(pending, move |responses| {
         let mut groups = responses.into_iter().map(|response| match response {
             Response::OffsetFetch(group) => group,
             other => unreachable!("an OffsetFetch was answered with {other:?}"),

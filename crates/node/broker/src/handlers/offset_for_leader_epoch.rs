@@ -38,12 +38,12 @@ fn end_of(node: &Node, cx: &RequestContext<'_>, key: &TopicKey, asked: &OffsetFo
             partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
             Ok(partition.end_of_epoch(asked.leader_epoch))
         });
-    let mut answer = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
+    let mut response = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
     match found {
-        Ok(Some((epoch, end))) => (answer.leader_epoch, answer.end_offset) = (epoch, end),
+        Ok(Some((epoch, end))) => (response.leader_epoch, response.end_offset) = (epoch, end),
         Ok(None) => {}
-        Err(code) => answer.error_code = code,
+        Err(code) => response.error_code = code,
     }
-    debug_assert!(answer.error_code != ErrorCode::NONE || answer.leader_epoch <= asked.leader_epoch);
-    answer
+    debug_assert!(response.error_code != ErrorCode::NONE || response.leader_epoch <= asked.leader_epoch);
+    response
 }

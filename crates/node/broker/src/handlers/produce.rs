@@ -282,8 +282,8 @@ impl ResponseBuilder {
                 response.base_offset = appended.base_offset;
                 response.log_append_time_ms = appended.log_append_time;
                 response.log_start_offset = appended.log_start;
-                if let CommitStatus::Pending(ticket) = appended.commit_status {
-                    self.pending_commits.push((position, ticket));
+                if let CommitStatus::Pending(pending) = appended.commit_status {
+                    self.pending_commits.push((position, pending));
                 }
             }
             Err(rejection) => {
@@ -470,8 +470,8 @@ impl DelayedOperation for DelayedProduce {
         }
         let is_expired = self.deadline.is_some_and(|deadline| now.mono >= deadline);
         let ResponseBuilder { response, pending_commits, .. } = &mut self.builder;
-        pending_commits.retain_mut(|((topic, partition), ticket)| {
-            let error = match ticket.poll(waker) {
+        pending_commits.retain_mut(|((topic, partition), commit)| {
+            let error = match commit.poll(waker) {
                 Poll::Pending if is_expired => ErrorCode::REQUEST_TIMED_OUT,
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,

@@ -60,8 +60,8 @@ fn change(
     };
     let voters = || ids(quorum.voters().into_iter().map(|(id, _)| id));
     let old = voters();
-    let ticket = match quorum.change_voters(change, now) {
-        Ok(ticket) => ticket,
+    let pending = match quorum.change_voters(change, now) {
+        Ok(pending) => pending,
         Err(error) => return Err(refusal(&error)).into(),
     };
     let under_way = audit.begin(vec![line.old_value(old).new_value(voters())]);
@@ -69,7 +69,7 @@ fn change(
         under_way.done();
         return Ok(()).into();
     }
-    Reply::later(ticket).map(|done| done.map(|()| under_way.done()).map_err(|error| refusal(&error)))
+    Reply::later(pending).map(|done| done.map(|()| under_way.done()).map_err(|error| refusal(&error)))
 }
 
 /// The voter that a request describes, with the levels that its controller has registered, and its address for other
@@ -118,7 +118,9 @@ pub(crate) fn add(
         greeting.map_err(|error| (error.code(), error.to_string()))
     });
     let greeted = match greeting {
-        Ok(greeting) => Reply::later(greeting).map(|answer| answer.map_err(|error| (error.code(), error.to_string()))),
+        Ok(greeting) => {
+            Reply::later(greeting).map(|response| response.map_err(|error| (error.code(), error.to_string())))
+        }
         Err(refusal) => Err(refusal).into(),
     };
     let (quorum, waits, audit) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.audit_context());

@@ -53,7 +53,7 @@ pub(crate) fn describe(
                 twice.insert(name);
             }
         }
-        let answer = |name: protocol::types::Str<'static>| {
+        let response = |name: protocol::types::Str<'static>| {
             let failed = |code, message: &str| DescribeUserScramCredentialsResult {
                 error_code: code,
                 error_message: Some(format!("{message}{name}").into()),
@@ -71,7 +71,7 @@ pub(crate) fn describe(
                 Some(infos) => result(name.clone(), infos.clone()),
             }
         };
-        seen.into_iter().map(answer).collect()
+        seen.into_iter().map(response).collect()
     };
     DescribeUserScramCredentialsResponse { results, error_message: None, ..Default::default() }.into()
 }

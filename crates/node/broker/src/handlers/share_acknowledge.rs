@@ -77,7 +77,7 @@ impl Acknowledged {
                 Said::Done(Ok(()))
             } else if is_valid(&said, renews) {
                 match shares.acknowledge(member, key, &said, settings, now) {
-                    Ok(Some(ticket)) => Said::Waits(ticket),
+                    Ok(Some(pending)) => Said::Waits(pending),
                     Ok(None) => Said::Done(Ok(())),
                     Err(error) => Said::Done(Err(error)),
                 }
@@ -93,8 +93,8 @@ impl Acknowledged {
     pub(super) fn poll(&mut self, waker: &Waker) -> bool {
         let mut is_done = true;
         for (_, said) in &mut self.0 {
-            if let Said::Waits(ticket) = said {
-                match ticket.poll(waker) {
+            if let Said::Waits(pending) = said {
+                match pending.poll(waker) {
                     Poll::Pending => is_done = false,
                     Poll::Ready(Ok(result)) => *said = Said::Done(result),
                     Poll::Ready(Err(BrokenPromise)) => {

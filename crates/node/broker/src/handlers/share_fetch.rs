@@ -44,15 +44,20 @@ use super::{
 };
 use crate::node::Node;
 
-type Answer = WithFileRanges<ShareFetchResponse<'static>>;
+type Response = WithFileRanges<ShareFetchResponse<'static>>;
 
-fn failed(error_code: ErrorCode, message: Option<&'static str>) -> Answer {
+fn failed(error_code: ErrorCode, message: Option<&'static str>) -> Response {
     let message =
         ShareFetchResponse { error_code, error_message: message.map(Into::into), ..ShareFetchResponse::default() };
     WithFileRanges { message, ranges: Vec::new() }
 }
 
-pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ShareFetchRequest<'_>, now: Now) -> Reply<Answer> {
+pub(crate) fn handle(
+    node: &Node,
+    cx: &RequestContext<'_>,
+    request: ShareFetchRequest<'_>,
+    now: Now,
+) -> Reply<Response> {
     let member = match member(node, request.group_id.as_ref(), request.member_id.as_ref()) {
         Ok(member) => member,
         Err((error, message)) => return failed(error, message).into(),
@@ -150,9 +155,9 @@ struct Refused {
 }
 
 impl DelayedOperation for Refused {
-    type Output = Answer;
+    type Output = Response;
 
-    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Answer, BrokenPromise>> {
+    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         if now.mono < self.deadline {
             return Poll::Pending;
         }
@@ -258,7 +263,7 @@ impl Fetching {
         is_urgent.then_some(found)
     }
 
-    fn answer(&self, found: Vec<(Key, Found)>, now: Now) -> Answer {
+    fn build_response(&self, found: Vec<(Key, Found)>, now: Now) -> Response {
         let mut leaders = CurrentLeaders::new(self.metadata_cache.image(), &self.listener);
         let mut said = self.acknowledged.results().collect::<SortedMap<_, _>>();
         let (mut responses, mut ranges) = (Vec::<ShareFetchableTopicResponse<'static>>::new(), Vec::new());
@@ -338,9 +343,9 @@ impl Fetching {
 }
 
 impl DelayedOperation for Fetching {
-    type Output = Answer;
+    type Output = Response;
 
-    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, BrokenPromise>> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, BrokenPromise>> {
         let is_said = self.acknowledged.poll(waker);
         while self.found.is_none() {
             // The waiter is registered before the look, so that records appended meanwhile wake it.
@@ -355,7 +360,7 @@ impl DelayedOperation for Fetching {
             return Poll::Pending;
         }
         let found = self.found.replace(Vec::new()).unwrap_or_default();
-        Poll::Ready(Ok(self.answer(found, now)))
+        Poll::Ready(Ok(self.build_response(found, now)))
     }
 
     fn deadline(&self) -> Option<Monotonic> {

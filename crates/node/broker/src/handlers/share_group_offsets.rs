@@ -47,7 +47,7 @@ use server_common::{
 use crate::node::Node;
 
 /// How long another broker has to say where its logs end.
-const ANSWER_MS: u64 = 10_000;
+const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 
 pub(crate) fn describe(
     node: &Node,
@@ -117,8 +117,8 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
             }
             other => unreachable!("a question for partitions was answered with {other:?}"),
         };
-        let tickets = shares.ask_about(&group, &topics, &Body::ReadSummary, now);
-        Gather::reply(tickets, |summaries| summaries).and_then(now, move |summaries, now| {
+        let pending = shares.ask_about(&group, &topics, &Body::ReadSummary, now);
+        Gather::reply(pending, |summaries| summaries).and_then(now, move |summaries, now| {
             let keys = topics.iter().flat_map(|(id, (_, partitions))| partitions.iter().map(|index| (*id, *index)));
             let summaries = keys.zip(summaries).collect::<SortedMap<Key, Response>>();
             let read = summaries.iter().filter(|(_, summary)| is_known(summary)).map(|(key, _)| *key);
@@ -146,7 +146,7 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
             for (id, topics) in elsewhere {
                 let request = ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..ListOffsetsRequest::default() };
                 let destination = Destination::Broker { id, purpose: Purpose::ShareOffsets };
-                ends.asked.push(outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS)));
+                ends.asked.push(outbox.send(destination, request, now.mono.plus_ms(RESPONSE_TIMEOUT_MS)));
             }
             ends.names = topics.iter().map(|(id, (name, _))| (name.to_string(), *id)).collect();
             let reply = if ends.asked.is_empty() { Reply::Now(ends.found) } else { Reply::later(ends) };
@@ -220,9 +220,9 @@ impl DelayedOperation for Ends {
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { found, names, asked } = self;
         asked.retain_mut(|asked| {
-            let Poll::Ready(answer) = asked.poll(now.mono, waker) else { return true };
-            let response = answer.as_ref().map_err(|error| *error);
-            if let Ok(response) = response.and_then(|answer| answer.read::<ListOffsetsRequest<'_>>()) {
+            let Poll::Ready(raw) = asked.poll(now.mono, waker) else { return true };
+            let response = raw.as_ref().map_err(|error| *error);
+            if let Ok(response) = response.and_then(|raw| raw.read::<ListOffsetsRequest<'_>>()) {
                 for topic in &response.topics {
                     let Some(id) = names.get(&*topic.name.to_text()) else { continue };
                     for of in &topic.partitions {
@@ -279,11 +279,11 @@ pub(crate) fn alter(
         let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
         let names = names.collect::<SortedMap<_, _>>();
         let under_way = audit.begin(offsets_set(&group_id, &names, starts.iter().collect()));
-        let tickets = starts.iter().chain(&others).map(|(topic, partition, start)| {
+        let pending = starts.iter().chain(&others).map(|(topic, partition, start)| {
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
-        Gather::reply(tickets, |results| results).and_then(now, move |mut results, now| {
+        Gather::reply(pending, |results| results).and_then(now, move |mut results, now| {
             let ids = starts.iter().chain(&others).map(|(id, ..)| *id).collect::<Vec<_>>();
             fail_whole_topics(&new_topics, &ids, &mut results);
             let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
@@ -364,8 +364,8 @@ pub(crate) fn delete(
             };
             let group = Arc::<str>::from(&*group_id.to_text());
             let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
-            let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
-            Gather::reply(tickets, |results| results).and_then(now, move |results, now| {
+            let pending = shares.ask_about(&group, &topics, &Body::Delete, now);
+            Gather::reply(pending, |results| results).and_then(now, move |results, now| {
                 let mut results = results.into_iter();
                 let mut deleted = Vec::new();
                 for (id, (name, partitions)) in &topics {

@@ -29,12 +29,12 @@ fn ask<R: Send + 'static>(
     group: &Str<'_>,
     asked: impl Iterator<Item = (Uuid, Vec<(i32, Body)>)>,
     now: Now,
-    answer: impl FnOnce(Vec<(Uuid, Vec<(i32, Response)>)>) -> R + Send + 'static,
+    combine: impl FnOnce(Vec<(Uuid, Vec<(i32, Response)>)>) -> R + Send + 'static,
 ) -> Reply<R> {
     let group = Arc::<str>::from(&*group.to_text());
     // The key that finds a coordinator begins with the group.
     let beginning = KeyHash::default().then(&group).then(":");
-    let (mut topics, mut tickets) = (Vec::new(), Vec::new());
+    let (mut topics, mut pending) = (Vec::new(), Vec::new());
     for (topic, partitions) in asked {
         let mut indexes = Vec::with_capacity(partitions.len());
         for (partition, body) in partitions {
@@ -43,15 +43,15 @@ fn ask<R: Send + 'static>(
             let key = SharePartitionKey { group: Arc::clone(&group), topic, partition };
             let exists = node.coordinators.share_partitions.exists(topic, partition);
             let request = Request::Partition { key, exists, body };
-            tickets.push(node.coordinators.share_state.submit_to(coordinator.unwrap_or(-1), request, now));
+            pending.push(node.coordinators.share_state.submit_to(coordinator.unwrap_or(-1), request, now));
             indexes.push(partition);
         }
         topics.push((topic, indexes));
     }
-    Gather::reply(tickets, move |responses| {
+    Gather::reply(pending, move |responses| {
         let mut responses = responses.into_iter();
         let of_topic = |(topic, indexes): (Uuid, Vec<i32>)| (topic, indexes.into_iter().zip(&mut responses).collect());
-        answer(topics.into_iter().map(of_topic).collect())
+        combine(topics.into_iter().map(of_topic).collect())
     })
 }
 

@@ -63,7 +63,7 @@ pub(crate) fn subscriptions(
     now: Now,
 ) -> Reply<GetTelemetrySubscriptionsResponse<'static>> {
     let id = Some(request.client_instance_id).filter(|id| *id != Uuid::ZERO).unwrap_or_else(|| node.random.uuid());
-    let answer = |instance: &mut ClientInstance, wanted: EffectiveSubscription| {
+    let response = |instance: &mut ClientInstance, wanted: EffectiveSubscription| {
         if is_early(instance, &wanted, now.mono) {
             let error_code = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
             return GetTelemetrySubscriptionsResponse { error_code, ..GetTelemetrySubscriptionsResponse::default() };
@@ -80,7 +80,7 @@ pub(crate) fn subscriptions(
             ..GetTelemetrySubscriptionsResponse::default()
         }
     };
-    with_instance(node, cx, id, answer).into()
+    with_instance(node, cx, id, response).into()
 }
 
 /// librdkafka before 2.10.1 pushes null if no metric matches, which the protocol does not allow. Returns such a body

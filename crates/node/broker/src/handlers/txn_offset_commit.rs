@@ -52,14 +52,14 @@ pub(crate) fn handle(
     let committing = match begin(node, version, &request, partition, now) {
         Err(code) => return refuse_txn_offset_commit(&request, told(code, version)).into(),
         Ok(Begun::Verified(guard)) => {
-            let ticket = node.coordinators.groups.submit_transactional(
+            let pending = node.coordinators.groups.submit_transactional(
                 partition,
                 cx.into(),
                 Body::TxnOffsetCommit(request),
                 guard.as_ref(),
                 now,
             );
-            Committing::Asked(ticket)
+            Committing::Asked(pending)
         }
         Ok(Begun::Asked(verifying)) => Committing::Verifying(Box::new(Parking {
             verifying,
@@ -82,7 +82,7 @@ enum Begun {
 }
 
 struct Verifying {
-    ticket: PendingResult<VerificationResults>,
+    pending: PendingResult<VerificationResults>,
     guard: VerificationGuard,
     deadline: Monotonic,
     _memory: MemoryReservation,
@@ -126,9 +126,9 @@ fn begin(
         partitions: vec![(CONSUMER_OFFSETS.into(), index)],
         adds_partitions: adds,
     };
-    let ticket = node.coordinators.verifier.verify(&node.metadata_cache, question, now.mono);
+    let pending = node.coordinators.verifier.verify(&node.metadata_cache, question, now.mono);
     Ok(Begun::Asked(Verifying {
-        ticket,
+        pending,
         guard,
         deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS),
         _memory: memory,
@@ -187,7 +187,7 @@ impl Parking {
     /// Asks the group's coordinator, or returns the error that prevents it. `None` if the transaction's coordinator has
     /// not answered yet.
     fn go_on(&mut self, version: i16, now: Now, waker: &Waker) -> Option<Result<PendingResult<Response>, ErrorCode>> {
-        let verdict = match self.verifying.ticket.poll(waker) {
+        let verdict = match self.verifying.pending.poll(waker) {
             Poll::Pending if now.mono < self.verifying.deadline => return None,
             Poll::Ready(Ok(verdicts)) => verdicts[0],
             Poll::Pending | Poll::Ready(Err(BrokenPromise)) => ErrorCode::NETWORK_EXCEPTION,
@@ -222,16 +222,16 @@ impl DelayedOperation for Waiting {
         if let Committing::Verifying(parking) = &mut self.committing {
             match parking.go_on(self.version, now, waker) {
                 None => return Poll::Pending,
-                Some(Ok(ticket)) => self.committing = Committing::Asked(ticket),
+                Some(Ok(pending)) => self.committing = Committing::Asked(pending),
                 Some(Err(code)) => {
                     let refusal = refuse_txn_offset_commit(&parking.request, told(code, self.version));
                     return Poll::Ready(Ok(refusal));
                 }
             }
         }
-        let Committing::Asked(ticket) = &mut self.committing else { return Poll::Pending };
-        ticket.poll(waker).map(|answer| {
-            let Response::TxnOffsetCommit(mut response) = answer? else { return Err(BrokenPromise) };
+        let Committing::Asked(pending) = &mut self.committing else { return Poll::Pending };
+        pending.poll(waker).map(|result| {
+            let Response::TxnOffsetCommit(mut response) = result? else { return Err(BrokenPromise) };
             for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 partition.error_code = told(partition.error_code, self.version);
             }

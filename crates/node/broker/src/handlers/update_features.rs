@@ -122,7 +122,7 @@ impl DelayedOperation for Upgrade {
             match std::mem::replace(&mut self.stage, Stage::Over) {
                 Stage::Deciding(mut wait) => match wait.poll(now, waker) {
                     Poll::Ready(Ok(response)) if is_done(&response) => self.stage = Stage::Decided(response),
-                    Poll::Ready(answer) => return Poll::Ready(answer),
+                    Poll::Ready(result) => return Poll::Ready(result),
                     Poll::Pending => {
                         self.stage = Stage::Deciding(wait);
                         return Poll::Pending;
@@ -134,27 +134,27 @@ impl DelayedOperation for Upgrade {
                     Err(error) => return Poll::Ready(Ok(refused(1, Reason::Quorum(error.to_string())))),
                 },
                 Stage::Greeting(response, mut greetings) if !greetings.is_empty() => {
-                    let answer = greetings[0].poll(now, waker)?;
-                    if let Poll::Ready(Err(error)) = &answer {
+                    let result = greetings[0].poll(now, waker)?;
+                    if let Poll::Ready(Err(error)) = &result {
                         let reason = format!("Correct advertised.listeners of node {}: {error}", greetings[0].id());
                         return Poll::Ready(Ok(refused(1, Reason::Quorum(reason))));
                     }
-                    greetings.drain(..usize::from(answer.is_ready()));
+                    greetings.drain(..usize::from(result.is_ready()));
                     self.stage = Stage::Greeting(response, greetings);
-                    if answer.is_pending() {
+                    if result.is_pending() {
                         return Poll::Pending;
                     }
                 }
                 Stage::Greeting(response, _) => match self.quorum.change_voters(VoterChange::Upgrade, now) {
-                    Ok(ticket) => {
+                    Ok(pending) => {
                         let change = Change::of("changed a feature", "feature", KRAFT_VERSION);
                         let change = change.old_value("0".to_owned()).new_value("1".to_owned());
-                        self.stage = Stage::Upgrading(response, ticket, self.audit.clone().begin(vec![change]));
+                        self.stage = Stage::Upgrading(response, pending, self.audit.clone().begin(vec![change]));
                     }
                     Err(error) => return Poll::Ready(Ok(refuse(&error))),
                 },
-                Stage::Upgrading(response, mut ticket, under_way) => {
-                    return match ticket.poll(waker) {
+                Stage::Upgrading(response, mut pending, under_way) => {
+                    return match pending.poll(waker) {
                         Poll::Ready(done) => Poll::Ready(done.map(|done| match done {
                             Ok(()) => {
                                 under_way.done();
@@ -163,7 +163,7 @@ impl DelayedOperation for Upgrade {
                             Err(error) => refuse(&error),
                         })),
                         Poll::Pending => {
-                            self.stage = Stage::Upgrading(response, ticket, under_way);
+                            self.stage = Stage::Upgrading(response, pending, under_way);
                             Poll::Pending
                         }
                     };

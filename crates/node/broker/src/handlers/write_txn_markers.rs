@@ -58,8 +58,8 @@ pub(crate) fn handle(
             let key = TopicKey::Name(topic.name.to_text().into());
             let partitions = topic.partition_indexes.iter().enumerate().map(|(p, &partition_index)| {
                 let error_code = match write(node, &key, partition_index, &end, is_operator, now) {
-                    Ok(ticket) => {
-                        waits.push(((at, topics.len(), p), ticket));
+                    Ok(pending) => {
+                        waits.push(((at, topics.len(), p), pending));
                         ErrorCode::NONE
                     }
                     Err(code) => code,
@@ -134,13 +134,13 @@ fn write(
         });
     }
     let written = partition.end_transaction(end, LeaderEpoch::NONE, now);
-    let (offsets, ticket, effects) = written.map_err(|error| {
+    let (offsets, pending, effects) = written.map_err(|error| {
         // The coordinator retries twenty times a second, so this is not worth a warning.
         tracing::debug!(?partition, producer = %end.producer_id, %error, "a transaction marker was rejected");
         error.code()
     })?;
     node.apply_effects(&partition, effects);
-    if is_operator && offsets.is_empty() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(ticket) }
+    if is_operator && offsets.is_empty() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(pending) }
 }
 
 /// Markers that are in their logs, but not committed yet.
@@ -158,8 +158,8 @@ impl DelayedOperation for Waiting {
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
         let Self { response, waits, under_way, deadline } = self;
-        waits.retain_mut(|((producer, topic, partition), ticket)| {
-            let error = match ticket.poll(waker) {
+        waits.retain_mut(|((producer, topic, partition), pending)| {
+            let error = match pending.poll(waker) {
                 Poll::Pending if now.mono >= *deadline => ErrorCode::REQUEST_TIMED_OUT,
                 Poll::Pending => return true,
                 Poll::Ready(Ok(Ok(()))) => return false,

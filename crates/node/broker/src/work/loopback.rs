@@ -21,22 +21,22 @@ use crate::{dispatch, node::Node};
 /// Handles a request of this node to itself. `None` if it is answered.
 fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now) -> Option<LoopbackRequest> {
     let correlation_id = outgoing.correlation_id;
-    let answer =
+    let result =
         outgoing.frame(NodeApiVersions::own()).and_then(|(frame, version)| {
             match dispatch::dispatch_loopback(node, is_controller, &frame[api::FRAME_SIZE_LEN..], now) {
                 ResponseAction::Send(response) => RawResponse::own(response, version).map(Ok),
-                ResponseAction::Delay(answer) => Ok(Err(LoopbackRequest { correlation_id, version, answer })),
+                ResponseAction::Delay(delayed) => Ok(Err(LoopbackRequest { correlation_id, version, delayed })),
                 ResponseAction::NoResponse | ResponseAction::SendAndClose(..) | ResponseAction::Close(_) => {
                     Err(NoResponse::Disconnected)
                 }
             }
         });
-    let answer = match answer {
-        Ok(Ok(answer)) => Ok(answer),
+    let result = match result {
+        Ok(Ok(raw)) => Ok(raw),
         Ok(Err(waiting)) => return Some(waiting),
         Err(unanswered) => Err(unanswered),
     };
-    node.outbox.complete(correlation_id, answer);
+    node.outbox.complete(correlation_id, result);
     None
 }
 
@@ -124,7 +124,7 @@ impl Worker for LoopbackWorker {
         if goes_on {
             return Step::Again;
         }
-        let deadline = self.0.iter().filter_map(|request| request.answer.deadline()).min();
+        let deadline = self.0.iter().filter_map(|request| request.delayed.deadline()).min();
         deadline.map_or(Step::Idle, |at: Monotonic| Step::SleepUntil(at))
     }
 

@@ -78,8 +78,8 @@ impl Node {
 
     /// Acts on news from the quorum: commits, and leadership gained or lost.
     pub(super) fn follow_quorum(&self, now: Now) {
-        for news in self.quorum.take_events() {
-            let followed = match news {
+        for event in self.quorum.take_events() {
+            let followed = match event {
                 QuorumEvent::Committed(high_watermark) => self.show_committed(high_watermark, now),
                 QuorumEvent::Leads(epoch) => self.activate_controller(epoch, now),
                 QuorumEvent::Resigned(epoch) => {
@@ -113,7 +113,7 @@ impl Node {
     }
 
     fn show_committed(&self, high_watermark: Offset, now: Now) -> Result<(), AppendFailed> {
-        let (committed, answerable) = loop {
+        let (committed, completed) = loop {
             let log_start = self.quorum.status().log_start;
             match self.controller.committed(high_watermark, &self.metadata_cache) {
                 // A snapshot from the leader has replaced the records while they were being read.
@@ -146,7 +146,7 @@ impl Node {
         self.publisher.advance(self.metadata_cache.offset(), high_watermark);
         self.quorum.note_published(self.metadata_cache.offset());
         self.quorum.ask_for_snapshot();
-        answerable.into_iter().for_each(|waiting| waiting.answer());
+        completed.into_iter().for_each(|waiting| waiting.respond());
         Ok(())
     }
 

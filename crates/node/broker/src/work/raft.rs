@@ -43,7 +43,7 @@ impl Node {
         loop {
             let has_response = membership.step(self.controller_channel(&waker, now), &self.image(), stalled_since);
             if !self.serve_own(Destination::Heartbeat(self.broker_id), &mut own, &waker, now) && !has_response {
-                return own.iter().filter_map(|request| request.answer.deadline()).chain(membership.due()).min();
+                return own.iter().filter_map(|request| request.delayed.deadline()).chain(membership.due()).min();
             }
         }
     }

@@ -43,11 +43,11 @@ const FAREWELL_MS: u64 = 500;
 ///
 /// # Arguments
 /// - `since`: when the node first asked.
-/// - `answered_at`: when the controller last answered.
+/// - `responded_at`: when the controller last answered.
 /// - `heard_at`: when another replica of the metadata log last answered.
-fn gives_up(since: Monotonic, answered_at: Monotonic, heard_at: Monotonic, now: Monotonic) -> Option<&'static str> {
+fn gives_up(since: Monotonic, responded_at: Monotonic, heard_at: Monotonic, now: Monotonic) -> Option<&'static str> {
     let is_over = |since: Monotonic, limit_ms| since.plus_ms(limit_ms) <= now;
-    let last = since.max(answered_at);
+    let last = since.max(responded_at);
     if is_over(last.max(heard_at), ALONE_MS) || is_over(last, WITHOUT_CONTROLLER_MS) {
         return Some("no controller is available for a controlled shutdown");
     }

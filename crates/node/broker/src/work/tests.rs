@@ -162,7 +162,7 @@ fn code(reply: Reply<CreateTopicsResponse<'static>>, now: Now) -> Option<ErrorCo
     let response = match reply {
         Reply::Now(response) => response,
         Reply::Later(mut wait) => match wait.poll(now, Waker::noop()) {
-            Poll::Ready(answer) => answer.ok()?,
+            Poll::Ready(result) => result.ok()?,
             Poll::Pending => return None,
         },
         Reply::NoResponse | Reply::Close(_) => panic!("that is no answer"),

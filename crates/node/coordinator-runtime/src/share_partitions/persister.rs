@@ -35,7 +35,7 @@ const LOG_TARGET: &str = "milena_broker::shares::persister";
 const RETRY_TIMEOUT_MS: u64 = 30_000;
 
 /// How long one attempt may take.
-const ANSWER_MS: u64 = 10_000;
+const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 
 const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(20, 1_000);
 
@@ -94,25 +94,25 @@ impl SharePartitionManager {
         let mut due = None::<Monotonic>;
         loop {
             let errands = std::mem::take(&mut *self.errands.lock());
-            let (mut kept, mut answered) = (Vec::new(), Vec::new());
+            let (mut kept, mut completed) = (Vec::new(), Vec::new());
             for mut errand in errands {
                 match errand.poll(self, reach, now, waker) {
-                    Poll::Ready(response) => answered.push((errand.to, response)),
+                    Poll::Ready(response) => completed.push((errand.to, response)),
                     Poll::Pending => kept.push(errand),
                 }
             }
             due = kept.iter().map(StateRequest::due).chain(due).min();
             self.errands.lock().extend(kept);
-            if answered.is_empty() {
+            if completed.is_empty() {
                 return due;
             }
-            for (to, response) in answered {
-                self.answered(to, response, now);
+            for (to, response) in completed {
+                self.handle_response(to, response, now);
             }
         }
     }
 
-    fn answered(&self, to: Recipient, response: Response, now: Now) {
+    fn handle_response(&self, to: Recipient, response: Response, now: Now) {
         let (led, result) = match to {
             Recipient::Promise(promise) => return promise.complete(response),
             Recipient::Opening(led) => {
@@ -170,13 +170,13 @@ impl StateRequest {
                     }
                     None => None,
                 },
-                RequestState::Own(ticket) => match ticket.poll(waker) {
+                RequestState::Own(pending) => match pending.poll(waker) {
                     Poll::Pending => return Poll::Pending,
-                    Poll::Ready(answer) => answer.ok(),
+                    Poll::Ready(result) => result.ok(),
                 },
                 RequestState::Other(asked) => match asked.poll(now.mono, waker) {
                     Poll::Pending => return Poll::Pending,
-                    Poll::Ready(answer) => answer.and_then(|answer| read_answer(&self.body, &answer)).ok(),
+                    Poll::Ready(result) => result.and_then(|result| read_response(&self.body, &result)).ok(),
                 },
             };
             let is_final = |error| {
@@ -215,7 +215,7 @@ impl StateRequest {
             return Some(RequestState::Own(reach.here.submit_to(index, request, now)));
         }
         let destination = Destination::Broker { id: leader, purpose: Purpose::ShareState };
-        Some(RequestState::Other(self.ask_other(reach.outbox, destination, now.mono.plus_ms(ANSWER_MS))))
+        Some(RequestState::Other(self.ask_other(reach.outbox, destination, now.mono.plus_ms(RESPONSE_TIMEOUT_MS))))
     }
 
     fn ask_other(&self, outbox: &Outbox, destination: Destination, deadline: Monotonic) -> PendingResponse {
@@ -261,23 +261,23 @@ impl StateRequest {
 }
 
 /// Reads another broker's response about a single partition.
-fn read_answer(body: &Body, answer: &RawResponse) -> Result<Response, NoResponse> {
+fn read_response(body: &Body, response: &RawResponse) -> Result<Response, NoResponse> {
     let plain = |error: ErrorCode| Response::error(error, Some(error.message()));
     let found = match body {
         Body::Initialize { .. } => {
-            let results = answer.read::<initialize::InitializeShareGroupStateRequest<'_>>()?.results;
+            let results = response.read::<initialize::InitializeShareGroupStateRequest<'_>>()?.results;
             results.first().and_then(|topic| topic.partitions.first()).map(|result| plain(result.error_code))
         }
         Body::Write { .. } => {
-            let results = answer.read::<write::WriteShareGroupStateRequest<'_>>()?.results;
+            let results = response.read::<write::WriteShareGroupStateRequest<'_>>()?.results;
             results.first().and_then(|topic| topic.partitions.first()).map(|result| plain(result.error_code))
         }
         Body::Delete => {
-            let results = answer.read::<delete::DeleteShareGroupStateRequest<'_>>()?.results;
+            let results = response.read::<delete::DeleteShareGroupStateRequest<'_>>()?.results;
             results.first().and_then(|topic| topic.partitions.first()).map(|result| plain(result.error_code))
         }
         Body::Read { leader_epoch } => {
-            let results = answer.read::<read::ReadShareGroupStateRequest<'_>>()?.results;
+            let results = response.read::<read::ReadShareGroupStateRequest<'_>>()?.results;
             results.first().and_then(|topic| topic.partitions.first()).map(|result| Response {
                 state_epoch: result.state_epoch,
                 leader_epoch: *leader_epoch,
@@ -296,7 +296,7 @@ fn read_answer(body: &Body, answer: &RawResponse) -> Result<Response, NoResponse
             })
         }
         Body::ReadSummary => {
-            let results = answer.read::<summary::ReadShareGroupStateSummaryRequest<'_>>()?.results;
+            let results = response.read::<summary::ReadShareGroupStateSummaryRequest<'_>>()?.results;
             results.first().and_then(|topic| topic.partitions.first()).map(|result| Response {
                 state_epoch: result.state_epoch,
                 leader_epoch: result.leader_epoch,

@@ -199,7 +199,7 @@ impl LeaderSharePartition {
         let was_beginning = window.is_beginning();
         let is_stored = result.error.is_none();
         let number = window.under_way().map(|write| write.number);
-        let has_news = window.written(is_stored, &settings.limits, now.mono) || was_beginning;
+        let has_changes = window.written(is_stored, &settings.limits, now.mono) || was_beginning;
         let error = refusal(result.error);
         let mut kept = Vec::new();
         while let Some((waits_for, _)) = inner.promises.front()
@@ -207,7 +207,7 @@ impl LeaderSharePartition {
         {
             kept.extend(inner.promises.pop_front().map(|(_, promise)| promise));
         }
-        if has_news {
+        if has_changes {
             inner.wake();
         }
         drop(inner);
@@ -240,9 +240,9 @@ impl LeaderSharePartition {
         let write = window.acknowledge(member, said, &settings.limits, now.mono);
         let write = write.map_err(|error| (error.code(), error.message()))?;
         Ok(write.map(|number| {
-            let (promise, ticket) = promise();
+            let (promise, pending) = promise();
             inner.promises.push_back((number, promise));
-            ticket
+            pending
         }))
     }
 

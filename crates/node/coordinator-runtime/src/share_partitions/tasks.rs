@@ -103,8 +103,8 @@ impl SharePartitionManager {
     /// group epoch. It would overwrite the stored offset.
     fn initialize_missing(self: &Arc<Self>, group: &Arc<str>, topics: &Topics, body: Body, now: Now) -> Reply<bool> {
         let (shares, keys) = (Arc::downgrade(self), keys(group, topics));
-        let tickets = self.ask_about(group, topics, &Body::ReadSummary, now);
-        Gather::reply(tickets, |summaries| summaries).and_then(now, move |summaries, now| {
+        let pending = self.ask_about(group, topics, &Body::ReadSummary, now);
+        Gather::reply(pending, |summaries| summaries).and_then(now, move |summaries, now| {
             let is_known = summaries.iter().all(|summary| summary.error.is_none());
             let Some(shares) = shares.upgrade().filter(|_| is_known) else { return Reply::Now(false) };
             let missing = keys.into_iter().zip(summaries).filter(|(_, summary)| summary.start == Offset::NONE);
@@ -124,6 +124,6 @@ fn keys(group: &Arc<str>, topics: &Topics) -> Vec<SharePartitionKey> {
     partitions.map(key).collect()
 }
 
-fn all_succeed(tickets: Vec<PendingResult<Response>>) -> Reply<bool> {
-    Gather::reply(tickets, |responses| responses.iter().all(|response| response.error.is_none()))
+fn all_succeed(pending: Vec<PendingResult<Response>>) -> Reply<bool> {
+    Gather::reply(pending, |responses| responses.iter().all(|response| response.error.is_none()))
 }

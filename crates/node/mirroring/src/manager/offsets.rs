@@ -124,14 +124,14 @@ impl Round for OffsetsRound {
                     scope.faults.extend(confirmed.faults);
                     Self::Writing(write(cx, confirmed.offsets))
                 }
-                Self::Writing(tickets) => {
-                    while let Some(ticket) = tickets.last_mut() {
-                        let result = match ready!(ticket.poll(cx.channel.waker)) {
+                Self::Writing(writes) => {
+                    while let Some(pending) = writes.last_mut() {
+                        let result = match ready!(pending.poll(cx.channel.waker)) {
                             Ok(Response::MirrorOffsets(result)) => result,
                             _ => Err(ErrorCode::NOT_COORDINATOR),
                         };
                         report(result, &mut scope.faults);
-                        tickets.pop();
+                        writes.pop();
                     }
                     return Poll::Ready(Ok(()));
                 }
@@ -263,19 +263,19 @@ fn write(cx: &MirrorContext<'_>, mut offsets: Vec<MirroredOffset>) -> Vec<Pendin
     // Keeps most groups within one batch, which is written atomically.
     offsets.sort_by(|a, b| a.group.cmp(&b.group));
     let mut batches = SortedMap::<i32, (Vec<MirroredOffset>, usize)>::new();
-    let mut tickets = Vec::new();
+    let mut writes = Vec::new();
     for offset in offsets {
         let partition = cx.groups.runtime.partition_at(KeyHash::default().then(&offset.group)).unwrap_or(-1);
         let (batch, bytes) = batches.entry(partition).or_default();
         *bytes += size_of::<MirroredOffset>() + offset.group.len() + offset.topic.len() + offset.metadata.len();
         batch.push(offset);
         if *bytes >= BATCH_BYTES {
-            tickets.push(cx.groups.mirror_offsets(partition, batch, cx.now));
+            writes.push(cx.groups.mirror_offsets(partition, batch, cx.now));
             batches.remove(&partition);
         }
     }
-    tickets.extend(batches.iter().map(|(partition, (batch, _))| cx.groups.mirror_offsets(*partition, batch, cx.now)));
-    tickets
+    writes.extend(batches.iter().map(|(partition, (batch, _))| cx.groups.mirror_offsets(*partition, batch, cx.now)));
+    writes
 }
 
 fn report(result: Result<Vec<(Arc<str>, NotMirrored)>, ErrorCode>, faults: &mut Vec<SyncFault>) {

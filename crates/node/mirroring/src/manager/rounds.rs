@@ -93,14 +93,14 @@ impl<R: Round> Rounds<R> {
     }
 
     pub(super) fn step(&mut self, cx: &MirrorContext<'_>, mirrors: &Arc<[Arc<MirrorConfig>]>) {
-        let mut has_news = self.mirrors.as_ref().is_none_or(|known| !Arc::ptr_eq(known, mirrors));
-        if has_news {
+        let mut has_changes = self.mirrors.as_ref().is_none_or(|known| !Arc::ptr_eq(known, mirrors));
+        if has_changes {
             self.configure(mirrors, cx.now.mono);
         }
         for task in self.tasks.values_mut() {
-            has_news |= task.step(cx);
+            has_changes |= task.step(cx);
         }
-        if has_news {
+        if has_changes {
             let reports = self.tasks.iter().map(|(name, task)| (Arc::clone(name), task.report.clone()));
             cx.mirrors.reports.lock().insert(R::TASK, reports.collect());
         }

@@ -66,12 +66,12 @@ impl AutoJoin {
     /// response has arrived.
     pub fn step(&self, channel: ControllerChannel<'_>, wish: Option<VoterChange>) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = channel.poll_response(slot);
-        let has_answer = answer.is_some();
-        if let Some((answer, adds)) = answer {
-            let code = answer.and_then(|answer| match adds {
-                true => Ok(answer.read::<AddRaftVoterRequest<'_>>()?.error_code),
-                false => Ok(answer.read::<RemoveRaftVoterRequest<'_>>()?.error_code),
+        let response = channel.poll_response(slot);
+        let has_response = response.is_some();
+        if let Some((response, adds)) = response {
+            let code = response.and_then(|response| match adds {
+                true => Ok(response.read::<AddRaftVoterRequest<'_>>()?.error_code),
+                false => Ok(response.read::<RemoveRaftVoterRequest<'_>>()?.error_code),
             });
             if code != Ok(ErrorCode::NONE) {
                 tracing::info!(target: LOG_TARGET, ?code, "this controller is not a voter yet; retrying");
@@ -87,7 +87,7 @@ impl AutoJoin {
             };
             pending.into_iter().for_each(|pending| slot.send(pending, adds));
         }
-        has_answer
+        has_response
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.

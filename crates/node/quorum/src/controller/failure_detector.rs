@@ -35,7 +35,7 @@ use server_common::{Destination, MetadataCache, NoResponse, Outbox, Purpose, Req
 use super::QuorumController;
 
 /// How long a broker may take to answer.
-const ANSWER_MS: u64 = 1000;
+const RESPONSE_TIMEOUT_MS: u64 = 1000;
 
 /// The pause between two questions to a broker that may be dead.
 const AGAIN_MS: u64 = 20;
@@ -71,7 +71,7 @@ struct Known {
     epoch: i64,
     address: (String, u16),
     /// Whether that address has answered this process.
-    has_answered: bool,
+    has_responded: bool,
     opinion: Opinion,
     probe: RequestSlot,
     /// Whether another process wants to register in its place.
@@ -81,11 +81,11 @@ struct Known {
 impl Known {
     fn new(epoch: i64, address: (String, u16)) -> Self {
         let probe = RequestSlot::new(UNKNOWN_BACKOFF);
-        Self { epoch, address, has_answered: false, opinion: Opinion::Lives, probe, is_claimed: false }
+        Self { epoch, address, has_responded: false, opinion: Opinion::Lives, probe, is_claimed: false }
     }
 
     fn suspect(&mut self, now: Monotonic) {
-        if self.has_answered && self.opinion == Opinion::Lives {
+        if self.has_responded && self.opinion == Opinion::Lives {
             self.opinion = Opinion::Suspected { since: now, refusals: 0 };
             self.probe.back_off_until(now);
         }
@@ -102,36 +102,36 @@ impl Known {
 
     /// Whether the broker has answered, and is not suspected.
     fn is_well(&self) -> bool {
-        self.has_answered && self.opinion == Opinion::Lives
+        self.has_responded && self.opinion == Opinion::Lives
     }
 
     /// Whether there is something to ask.
     fn is_in_question(&self) -> bool {
         match self.opinion {
             Opinion::Suspected { .. } => true,
-            Opinion::Lives => !self.has_answered,
+            Opinion::Lives => !self.has_responded,
             Opinion::Dead | Opinion::Exempt => false,
         }
     }
 
     /// Takes the result of the last question.
-    fn hear(&mut self, answer: Result<(), NoResponse>, now: Monotonic) {
+    fn hear(&mut self, response: Result<(), NoResponse>, now: Monotonic) {
         self.probe.back_off(now);
-        if self.has_answered || self.is_claimed {
+        if self.has_responded || self.is_claimed {
             self.probe.back_off_until(now.plus_ms(AGAIN_MS));
         }
-        let answers = !matches!(
-            answer,
+        let responses = !matches!(
+            response,
             Err(NoResponse::Refused
                 | NoResponse::Disconnected
                 | NoResponse::TimedOut
                 | NoResponse::Unresolved
                 | NoResponse::Full)
         );
-        self.has_answered |= answers;
+        self.has_responded |= responses;
         let Opinion::Suspected { since, refusals } = self.opinion else { return };
-        self.opinion = match answer {
-            _ if answers => Opinion::Lives,
+        self.opinion = match response {
+            _ if responses => Opinion::Lives,
             Err(NoResponse::Refused) if refusals + 1 >= REFUSALS => Opinion::Dead,
             Err(NoResponse::Refused) => Opinion::Suspected { since, refusals: refusals + 1 },
             _ if now.since(since).as_millis() >= u128::from(SUSPICION_MS) => Opinion::Lives,
@@ -249,10 +249,10 @@ impl QuorumController {
             if becomes_active {
                 known.suspect(now.mono);
             }
-            if let Some((answer, ())) = known.probe.poll(now.mono, &waker) {
-                known.hear(answer.map(drop), now.mono);
+            if let Some((response, ())) = known.probe.poll(now.mono, &waker) {
+                known.hear(response.map(drop), now.mono);
                 match known.opinion {
-                    Opinion::Dead if is_connected && known.has_answered => refusing.push((id, known.epoch)),
+                    Opinion::Dead if is_connected && known.has_responded => refusing.push((id, known.epoch)),
                     Opinion::Dead if known.is_claimed => vacated.push((id, known.epoch)),
                     Opinion::Dead => known.opinion = Opinion::Lives,
                     _ => {}
@@ -265,7 +265,7 @@ impl QuorumController {
                     ..ApiVersionsRequest::default()
                 };
                 let destination = Destination::Broker { id, purpose: Purpose::Liveness };
-                let mut asked = outbox.send(destination, question, now.mono.plus_ms(ANSWER_MS));
+                let mut asked = outbox.send(destination, question, now.mono.plus_ms(RESPONSE_TIMEOUT_MS));
                 known.probe.back_off_until(now.mono.plus_ms(AGAIN_MS));
                 // Poll once, so that the answer wakes the caller.
                 if asked.poll(now.mono, &waker).is_pending() {
@@ -316,15 +316,15 @@ mod tests {
     }
 
     /// A broker that answered after it was unfenced, or not.
-    fn known(has_answered: bool) -> Known {
-        Known { has_answered, ..Known::new(1, ("b2".to_owned(), 9092)) }
+    fn known(has_responded: bool) -> Known {
+        Known { has_responded, ..Known::new(1, ("b2".to_owned(), 9092)) }
     }
 
     /// What the controller thinks of a suspected broker after these answers.
-    fn after(mut known: Known, answers: &[Result<(), NoResponse>]) -> Opinion {
+    fn after(mut known: Known, responses: &[Result<(), NoResponse>]) -> Opinion {
         known.suspect(at(0));
-        for (answer, ms) in answers.iter().zip((0..).step_by(600)) {
-            known.hear(*answer, at(ms));
+        for (response, ms) in responses.iter().zip((0..).step_by(600)) {
+            known.hear(*response, at(ms));
         }
         known.opinion
     }
@@ -352,10 +352,10 @@ mod tests {
     #[test]
     fn a_refusal_is_believed_if_another_process_wants_the_place() {
         let refused = Err(NoResponse::Refused);
-        let after = |answers: &[Result<(), NoResponse>]| {
+        let after = |responses: &[Result<(), NoResponse>]| {
             let mut known = known(false);
             known.claim(at(0));
-            answers.iter().for_each(|answer| known.hear(*answer, at(0)));
+            responses.iter().for_each(|response| known.hear(*response, at(0)));
             known.opinion
         };
         assert_eq!(after(&[refused, refused]), Opinion::Dead);

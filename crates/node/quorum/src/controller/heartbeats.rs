@@ -131,7 +131,7 @@ impl QuorumController {
         if !self.quorum.status().is_active || !is_registered && self.heartbeats.queued.lock().len() >= QUEUED_MAX {
             return NotController::refuse(&request).into();
         }
-        let (decision, ticket) = promise();
+        let (decision, pending) = promise();
         let queued = Queued { request: request.clone(), from, received_at: now, is_disconnected: false, decision };
         let _replaced = self.heartbeats.queued.lock().insert((id, epoch), queued);
         self.quorum.wake();
@@ -139,7 +139,7 @@ impl QuorumController {
             request,
             received_at: now.mono,
             deadline: now.mono.plus_ms(INTERIM_AFTER_MS.min(self.session_timeout_ms / 4)),
-            decision: ticket,
+            decision: pending,
             commit: None,
             heartbeats: Arc::clone(&self.heartbeats),
             metadata_cache: Arc::clone(metadata_cache),

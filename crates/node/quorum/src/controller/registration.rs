@@ -53,10 +53,11 @@ impl RegistrationManager {
     /// arrived.
     pub fn step(&self, channel: ControllerChannel<'_>, image: &Image) -> bool {
         let slot = &mut *self.slot.lock();
-        let answer = channel.poll_response(slot);
-        let has_answer = answer.is_some();
-        if let Some((answer, ())) = answer {
-            let code = answer.and_then(|answer| Ok(answer.read::<ControllerRegistrationRequest<'_>>()?.error_code));
+        let response = channel.poll_response(slot);
+        let has_response = response.is_some();
+        if let Some((response, ())) = response {
+            let code =
+                response.and_then(|response| Ok(response.read::<ControllerRegistrationRequest<'_>>()?.error_code));
             if code != Ok(ErrorCode::NONE) {
                 tracing::debug!(
                     target: LOG_TARGET, ?code,
@@ -74,7 +75,7 @@ impl RegistrationManager {
         {
             slot.send(pending, ());
         }
-        has_answer
+        has_response
     }
 
     /// When to call [`step`](Self::step), if nothing happens earlier.

@@ -24,7 +24,7 @@ use super::QuorumController;
 const LOGS_MAX: usize = 200;
 
 /// How long a broker may take to open them.
-const ANSWER_MS: u64 = 60_000;
+const RESPONSE_TIMEOUT_MS: u64 = 60_000;
 
 /// The pause before the next question to a broker that did not answer, or not for all partitions.
 const RETRY_MS: u64 = 500;
@@ -78,8 +78,8 @@ impl Inquiries {
     fn listen(&mut self, controller: &mut Controller, now: Monotonic, waker: &Waker) -> Vec<PartitionKey> {
         let mut known = Vec::new();
         for (&id, inquiry) in &mut self.brokers {
-            let Some((answer, (epoch, partitions))) = inquiry.slot.poll(now, waker) else { continue };
-            let (ends, unknown) = answer.and_then(|answer| ends(&answer, &partitions)).unwrap_or_default();
+            let Some((response, (epoch, partitions))) = inquiry.slot.poll(now, waker) else { continue };
+            let (ends, unknown) = response.and_then(|response| ends(&response, &partitions)).unwrap_or_default();
             if ends.len() < partitions.len() || ends.iter().any(|(_, end)| end.is_none()) {
                 inquiry.is_incomplete = true;
                 inquiry.slot.back_off(now);
@@ -115,7 +115,7 @@ impl Inquiries {
             };
             inquiry.after = Some(last.key);
             let destination = Destination::Broker { id: broker.id, purpose: Purpose::LogEnds };
-            let mut asked = outbox.send(destination, question(&partitions), now.plus_ms(ANSWER_MS));
+            let mut asked = outbox.send(destination, question(&partitions), now.plus_ms(RESPONSE_TIMEOUT_MS));
             // Poll once, so that the response wakes the caller.
             if asked.poll(now, waker).is_pending() {
                 inquiry.slot.send(asked, (broker.epoch, partitions));
@@ -149,8 +149,8 @@ fn question(partitions: &Named) -> ListOffsetsRequest<'static> {
 type Ends = Vec<(Question, Option<LogEnd>)>;
 
 /// The ends of the logs in a response, as far as the broker has them, and the partitions that it does not know.
-fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<Question>), NoResponse> {
-    let response = answer.read::<ListOffsetsRequest<'_>>()?;
+fn ends(raw: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<Question>), NoResponse> {
+    let response = raw.read::<ListOffsetsRequest<'_>>()?;
     let asked: SortedMap<(&str, i32), Question> =
         partitions.iter().map(|(question, name)| ((&**name, question.key.1), *question)).collect();
     let (mut ends, mut unknown) = (Vec::with_capacity(partitions.len()), Vec::new());

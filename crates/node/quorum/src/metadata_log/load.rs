@@ -146,7 +146,7 @@ pub fn load_quorum(
         corruption: None,
         is_rewrite_due: false,
         asking: SortedMap::new(),
-        news: Vec::new(),
+        events: Vec::new(),
         changing: None,
         lags_for_room: false,
         gives_way: false,

@@ -82,21 +82,19 @@ impl LocalReplica {
     ///
     /// # Errors
     /// [`NoResponse::Unreadable`] if the response is about something else, or contradicts itself.
-    pub fn read(&self, request: &Request, answered: &RawResponse) -> Result<Response, NoResponse> {
+    pub fn read(&self, request: &Request, raw: &RawResponse) -> Result<Response, NoResponse> {
         let response = match request {
-            Request::Vote(_) => self.read_vote_response(&answered.read::<VoteRequest<'_>>()?),
+            Request::Vote(_) => self.read_vote_response(&raw.read::<VoteRequest<'_>>()?),
             Request::BeginQuorumEpoch { .. } => {
-                self.read_begin_quorum_epoch_response(&answered.read::<BeginQuorumEpochRequest<'_>>()?)
+                self.read_begin_quorum_epoch_response(&raw.read::<BeginQuorumEpochRequest<'_>>()?)
             }
             Request::EndQuorumEpoch { .. } => {
-                self.read_end_quorum_epoch_response(&answered.read::<EndQuorumEpochRequest<'_>>()?)
+                self.read_end_quorum_epoch_response(&raw.read::<EndQuorumEpochRequest<'_>>()?)
             }
-            Request::Fetch(fetch) => self.read_fetch_response(fetch.offset, &answered.read::<FetchRequest<'_>>()?),
-            Request::FetchSnapshot(_) => {
-                self.read_fetch_snapshot_response(&answered.read::<FetchSnapshotRequest<'_>>()?)
-            }
+            Request::Fetch(fetch) => self.read_fetch_response(fetch.offset, &raw.read::<FetchRequest<'_>>()?),
+            Request::FetchSnapshot(_) => self.read_fetch_snapshot_response(&raw.read::<FetchSnapshotRequest<'_>>()?),
             Request::UpdateVoter { .. } => {
-                Some(self.read_update_voter_response(&answered.read::<UpdateRaftVoterRequest<'_>>()?))
+                Some(self.read_update_voter_response(&raw.read::<UpdateRaftVoterRequest<'_>>()?))
             }
         };
         response.ok_or(NoResponse::Unreadable)

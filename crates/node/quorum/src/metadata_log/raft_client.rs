@@ -32,7 +32,7 @@ const LOG_TARGET: &str = "milena_broker::quorum::exchange";
 
 /// The maximum size of the log or snapshot data in one response: Kafka's defaults of
 /// `controller.quorum.fetch.max.bytes` and `controller.quorum.fetch.snapshot.max.bytes`.
-const ANSWER_BYTES: u32 = 1 << 20;
+const RESPONSE_BYTES: u32 = 1 << 20;
 
 /// A response to another replica.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl Quorum {
         let mut exchange = self.exchange.lock();
         exchange.last_token += 1;
         let token = Token(exchange.last_token);
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         {
             let replica = &mut *self.replica.lock();
             replica.asking.insert(token, promise);
@@ -105,7 +105,7 @@ impl Quorum {
             }
         }
         self.step(&mut exchange, Input::Asked { token, request }, now);
-        ticket
+        pending
     }
 
     /// When another replica last answered, whatever it said.
@@ -120,11 +120,11 @@ impl Quorum {
     }
 
     /// Takes the responses that have arrived, and gives up requests that get none.
-    pub(super) fn hear_answers(&self, exchange: &mut Exchange, now: Now) {
+    pub(super) fn poll_responses(&self, exchange: &mut Exchange, now: Now) {
         let waker = self.waker();
         let mut at = 0;
         while let Some(asked) = exchange.asked.get_mut(at) {
-            let Poll::Ready(answer) = asked.response.poll(now.mono, &waker) else {
+            let Poll::Ready(result) = asked.response.poll(now.mono, &waker) else {
                 at += 1;
                 continue;
             };
@@ -133,8 +133,8 @@ impl Quorum {
             drop(response);
             // Begin again: there may be new requests, and another one is at this place now.
             at = 0;
-            let answer = answer.and_then(|answer| self.here.read(&request, &answer));
-            let contact = match &answer {
+            let result = result.and_then(|raw| self.here.read(&request, &raw));
+            let contact = match &result {
                 Ok(response) => Contact::of(response, &self.here),
                 Err(why) => Contact::Silent(*why),
             };
@@ -142,8 +142,8 @@ impl Quorum {
                 self.fallback.note_missed(voter, is_fallback);
             }
             exchange.contacts.insert(destination, contact);
-            exchange.is_compared &= answer.is_ok();
-            if let (Some(comparison), Ok(response)) = (comparison, &answer) {
+            exchange.is_compared &= result.is_ok();
+            if let (Some(comparison), Ok(response)) = (comparison, &result) {
                 match comparison.judge(response) {
                     Ok(true) => {
                         exchange.is_compared = true;
@@ -154,7 +154,7 @@ impl Quorum {
                     Err(error) => return self.failed(error),
                 }
             }
-            let input = match answer {
+            let input = match result {
                 Ok(response) => Input::Answered { id, response: self.with_room(response, now) },
                 Err(NoResponse::Unsupported) => {
                     Input::Answered { id, response: refused(ErrorCode::UNSUPPORTED_VERSION) }
@@ -289,12 +289,12 @@ impl Quorum {
                 replica.high_watermark = high_watermark;
                 self.mark_committed(replica);
                 replica.commits.committed(high_watermark, now.mono);
-                replica.news.push(QuorumEvent::Committed(high_watermark));
+                replica.events.push(QuorumEvent::Committed(high_watermark));
                 replica.end_change(high_watermark);
             }
-            Effect::BecameLeader { epoch } => replica.news.push(QuorumEvent::Leads(epoch)),
+            Effect::BecameLeader { epoch } => replica.events.push(QuorumEvent::Leads(epoch)),
             Effect::Resigned { epoch } => {
-                replica.news.push(QuorumEvent::Resigned(epoch));
+                replica.events.push(QuorumEvent::Resigned(epoch));
                 replica.commits.give_up();
                 replica.give_up_change();
             }
@@ -324,10 +324,10 @@ impl Quorum {
             Answer::Records { bytes, .. } if !bytes.is_empty() => Ok(None),
             Answer::Records { from, .. } => {
                 let offsets = *from..replica.log.end();
-                self.read_log(replica, offsets, ANSWER_BYTES).map(|found| found.map(|found| found.range))
+                self.read_log(replica, offsets, RESPONSE_BYTES).map(|found| found.map(|found| found.range))
             }
             Answer::Part { id, position, size, bytes } => self
-                .read_snapshot_part(*id, *position, ANSWER_BYTES)
+                .read_snapshot_part(*id, *position, RESPONSE_BYTES)
                 .map(|(whole, read)| (*size, *bytes) = (whole, read))
                 .map(|()| None)
                 .inspect_err(|failure| self.note_failure(replica, failure)),

@@ -85,9 +85,9 @@ impl DelayedOperation for VoterProbe {
     type Output = Result<Voter, AddVoterError>;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>> {
-        let Poll::Ready(answer) = self.asked.poll(now.mono, waker) else { return Poll::Pending };
+        let Poll::Ready(raw) = self.asked.poll(now.mono, waker) else { return Poll::Pending };
         let here = &self.quorum.here;
-        let contact = match answer.and_then(|answer| here.read(&self.request, &answer)) {
+        let contact = match raw.and_then(|raw| here.read(&self.request, &raw)) {
             Ok(response) if response.error == ErrorCode::NONE => return Poll::Ready(Ok(Ok(self.voter.clone()))),
             Ok(response) => Contact::of(&response, here),
             Err(why) => Contact::Silent(why),
@@ -208,7 +208,7 @@ impl Quorum {
             VoterChange::Upgrade => "store the voters in the metadata log".to_owned(),
         };
         let mut exchange = self.exchange.lock();
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         let mut effects = Vec::new();
         {
             let replica = &mut *self.replica.lock();
@@ -220,7 +220,7 @@ impl Quorum {
         }
         tracing::info!(target: LOG_TARGET, what, "changing the voters of the metadata quorum");
         self.follow_effects(&mut exchange, effects, now);
-        Ok(ticket)
+        Ok(pending)
     }
 }
 

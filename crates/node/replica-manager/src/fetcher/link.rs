@@ -175,8 +175,8 @@ impl Link {
     ///
     /// # Returns
     /// When to call this again, unless the link is woken earlier.
-    pub(super) fn step(&mut self, news: PartitionChanges, around: &LinkContext<'_>) -> Option<Monotonic> {
-        for (key, partition) in news {
+    pub(super) fn step(&mut self, changes: PartitionChanges, around: &LinkContext<'_>) -> Option<Monotonic> {
+        for (key, partition) in changes {
             self.clear_failure(key, around);
             match partition {
                 Some(partition) => {
@@ -193,8 +193,8 @@ impl Link {
             self.changed.insert(key);
         }
         loop {
-            while let Some((answer, request)) = self.slot.poll(around.now.mono, around.waker) {
-                self.take(request, answer, around);
+            while let Some((response, request)) = self.slot.poll(around.now.mono, around.waker) {
+                self.take(request, response, around);
             }
             if !self.slot.is_ready(around.now.mono) {
                 return self.slot.next_deadline(true);
@@ -306,13 +306,13 @@ impl Link {
         self.session.leave(key);
     }
 
-    fn take(&mut self, request: Request, answer: Result<RawResponse, NoResponse>, around: &LinkContext<'_>) {
-        let taken = match (request, &answer) {
-            (Request::Fetch(sent), Ok(answer)) => self.take_fetched(answer, sent, around),
-            (Request::Ends(asked), Ok(answer)) => self.take_ends(asked, answer, around),
-            (Request::Starts(asked), Ok(answer)) => self.take_starts(asked, answer, around),
-            (Request::LocalStarts(asked), Ok(answer)) => self.take_local_starts(asked, answer, around),
-            (Request::EpochsBefore(asked), Ok(answer)) => self.take_epochs_before(asked, answer, around),
+    fn take(&mut self, request: Request, response: Result<RawResponse, NoResponse>, around: &LinkContext<'_>) {
+        let taken = match (request, &response) {
+            (Request::Fetch(sent), Ok(response)) => self.take_fetched(response, sent, around),
+            (Request::Ends(asked), Ok(response)) => self.take_ends(asked, response, around),
+            (Request::Starts(asked), Ok(response)) => self.take_starts(asked, response, around),
+            (Request::LocalStarts(asked), Ok(response)) => self.take_local_starts(asked, response, around),
+            (Request::EpochsBefore(asked), Ok(response)) => self.take_epochs_before(asked, response, around),
             (_, Err(error)) => Err(*error),
         };
         let was_silent = std::mem::replace(&mut self.is_silent, taken.is_err());
@@ -335,16 +335,11 @@ impl Link {
         }
     }
 
-    fn take_fetched(
-        &mut self,
-        answer: &RawResponse,
-        sent: Monotonic,
-        around: &LinkContext<'_>,
-    ) -> Result<(), NoResponse> {
-        if answer.version() < BY_ID {
+    fn take_fetched(&mut self, raw: &RawResponse, sent: Monotonic, around: &LinkContext<'_>) -> Result<(), NoResponse> {
+        if raw.version() < BY_ID {
             return Err(NoResponse::Unsupported);
         }
-        let response = answer.read::<FetchRequest<'_>>()?;
+        let response = raw.read::<FetchRequest<'_>>()?;
         let named = messages::by_key(&response.responses)
             .map(|(key, data)| (key, data.records.as_ref().is_some_and(|records| !records.is_empty())));
         if !self.session.answered(response.error_code, response.session_id, named) {
@@ -362,7 +357,7 @@ impl Link {
         let mut received = Response { round_trip: around.now.mono.since(sent), ..Response::default() };
         for (key, data) in messages::by_key(&response.responses) {
             let Some(partition) = self.partitions.get(&key) else { continue };
-            let bytes = messages::answer(data).records.len();
+            let bytes = messages::leader_response(data).records.len();
             received.bytes += bytes;
             received.partition_bytes = received.partition_bytes.max(bytes);
             if bytes > 0 && received.throttle.is_none() {
@@ -370,7 +365,8 @@ impl Link {
             }
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
             let Some(entered) = self.progress.enter(key) else { break };
-            let (fetched, effects) = partition.handle_fetch_response(asked, &messages::answer(data), around.now);
+            let (fetched, effects) =
+                partition.handle_fetch_response(asked, &messages::leader_response(data), around.now);
             drop(entered);
             around.replicas.apply_effects(partition, effects);
             self.note(key, asked, fetched, around);
@@ -503,10 +499,10 @@ impl Link {
     fn take_ends(
         &mut self,
         asked: SortedMap<Key, Position>,
-        answer: &RawResponse,
+        raw: &RawResponse,
         around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
-        let response = answer.read::<ListOffsetsRequest<'_>>()?;
+        let response = raw.read::<ListOffsetsRequest<'_>>()?;
         let (offsets, mut ends) = (Offsets::new(&response), SortedMap::new());
         for (key, position) in asked {
             match self.partitions.get(&key).map(|partition| offsets.of(partition.topic(), partition.index())) {
@@ -526,10 +522,10 @@ impl Link {
     fn take_starts(
         &mut self,
         asked: SortedMap<Key, (Position, Offset)>,
-        answer: &RawResponse,
+        raw: &RawResponse,
         around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
-        let response = answer.read::<ListOffsetsRequest<'_>>()?;
+        let response = raw.read::<ListOffsetsRequest<'_>>()?;
         let offsets = Offsets::new(&response);
         for (key, (position, end)) in asked {
             let Some(partition) = self.partitions.get(&key) else { continue };
@@ -550,10 +546,10 @@ impl Link {
     fn take_local_starts(
         &mut self,
         asked: SortedMap<Key, Moved>,
-        answer: &RawResponse,
+        raw: &RawResponse,
         around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
-        let response = answer.read::<ListOffsetsRequest<'_>>()?;
+        let response = raw.read::<ListOffsetsRequest<'_>>()?;
         let (offsets, mut starts) = (Offsets::new(&response), SortedMap::new());
         for (key, moved) in asked {
             let Some(partition) = self.partitions.get(&key) else { continue };
@@ -578,10 +574,10 @@ impl Link {
     fn take_epochs_before(
         &mut self,
         asked: SortedMap<Key, (Moved, Offset, LeaderEpoch)>,
-        answer: &RawResponse,
+        raw: &RawResponse,
         around: &LinkContext<'_>,
     ) -> Result<(), NoResponse> {
-        let response = answer.read::<OffsetForLeaderEpochRequest<'_>>()?;
+        let response = raw.read::<OffsetForLeaderEpochRequest<'_>>()?;
         let of_topic = |topic: &OffsetForLeaderTopicResult<'_>| {
             let name = topic.topic.to_text().into_owned();
             topic.partitions.clone().into_iter().map(move |end| ((name.clone(), end.partition), end))

@@ -79,7 +79,7 @@ pub(super) fn fetch(
 }
 
 /// What the leader answered for a partition.
-pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
+pub(super) fn leader_response<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
     let diverging = &data.diverging_epoch;
     let diverging =
         (diverging.epoch >= 0).then_some(EpochEnd { epoch: LeaderEpoch(diverging.epoch), end: diverging.end_offset });

@@ -106,7 +106,7 @@ impl ReplicaFetcherManager {
             links.stuck.push(stuck);
             let is_free = |key: &Key| links.stuck.iter().all(|(stuck, _)| stuck != key);
             let own = links.of.iter().filter(|(key, (its, _))| its == id && is_free(key));
-            slot.news = own.map(|(key, (_, partition))| (*key, Some(Arc::clone(partition)))).collect();
+            slot.changes = own.map(|(key, (_, partition))| (*key, Some(Arc::clone(partition)))).collect();
             (slot.link, slot.is_woken) = (Some(Box::new(Link::new(id.leader, id.index))), true);
             links.schedule.finish(*id);
             links.schedule.enqueue(*id);

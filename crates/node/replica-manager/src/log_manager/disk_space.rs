@@ -95,9 +95,9 @@ impl SpaceWatch {
     fn shut(&self, lacks_descriptors: bool) -> bool {
         let mut watched = self.watched.lock();
         watched.lacks_descriptors = lacks_descriptors;
-        let is_news = watched.shut.is_none();
+        let is_new = watched.shut.is_none();
         watched.shut.get_or_insert_default();
-        is_news
+        is_new
     }
 
     /// Notes that the disk had no space again, although `free` bytes are free.

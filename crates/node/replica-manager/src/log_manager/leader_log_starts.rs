@@ -24,7 +24,7 @@ use crate::{ReplicaManager, partition::Partition};
 const EARLIEST: Timestamp = Timestamp(-2);
 
 /// How long a leader has to answer.
-const ANSWER_MS: u64 = 10_000;
+const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 
 /// Replicas, each with the epoch of its leader.
 type Followers = Vec<(Arc<Partition>, LeaderEpoch)>;
@@ -37,8 +37,8 @@ impl LeaderLogStarts {
     /// Takes the answers, and asks again. Call this every second.
     pub fn step(&mut self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) {
         self.0.retain(|_, (asked, followers)| {
-            let Poll::Ready(answer) = asked.poll(now.mono, Waker::noop()) else { return true };
-            let response = answer.as_ref().ok().and_then(|answer| answer.read::<ListOffsetsRequest<'_>>().ok());
+            let Poll::Ready(raw) = asked.poll(now.mono, Waker::noop()) else { return true };
+            let response = raw.as_ref().ok().and_then(|raw| raw.read::<ListOffsetsRequest<'_>>().ok());
             let mut starts = SortedMap::new();
             for topic in response.iter().flat_map(|response| &response.topics) {
                 let found = topic.partitions.iter().filter(|found| found.error_code.is_none());
@@ -77,7 +77,7 @@ impl LeaderLogStarts {
             let request =
                 ListOffsetsRequest { replica_id: broker, isolation_level: 1, topics: topics.collect(), timeout_ms: 0 };
             let destination = Destination::Broker { id, purpose: Purpose::LogEnds };
-            self.0.insert(id, (outbox.send(destination, request, now.mono.plus_ms(ANSWER_MS)), followers));
+            self.0.insert(id, (outbox.send(destination, request, now.mono.plus_ms(RESPONSE_TIMEOUT_MS)), followers));
         }
     }
 }

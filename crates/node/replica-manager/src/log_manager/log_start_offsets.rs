@@ -63,9 +63,9 @@ impl LogStartCheckpoints {
     /// restart.
     #[must_use]
     pub fn save(&self, dir: &Arc<DataDir>) -> PendingResult<Result<(), ErrorCode>> {
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         self.wait(dir, |waiting| waiting.requests.push(promise));
-        ticket
+        pending
     }
 
     /// Asks for the checkpoint with the start of a follower's log.

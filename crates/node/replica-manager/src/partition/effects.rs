@@ -54,7 +54,7 @@ impl PartitionEffects {
 
     /// Answers the waiting requests.
     pub(crate) fn complete_requests(self) {
-        self.produces_to_complete.into_iter().for_each(|(promise, answer)| promise.complete(answer));
+        self.produces_to_complete.into_iter().for_each(|(promise, response)| promise.complete(response));
         self.fetches_to_wake.iter().for_each(|waiter| waiter.wake());
     }
 }

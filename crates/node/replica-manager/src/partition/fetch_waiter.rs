@@ -105,9 +105,9 @@ impl FetchWaiter {
         std::mem::take(&mut self.state.lock().is_force_completed)
     }
 
-    fn on_change(&self, news: Option<Slot>, bytes: i64) -> WaitStatus {
+    fn on_change(&self, unreported: Option<Slot>, bytes: i64) -> WaitStatus {
         let mut state = self.state.lock();
-        state.changed.extend(news);
+        state.changed.extend(unreported);
         if state.missing_bytes == 0 {
             return WaitStatus::NotWaiting;
         }
@@ -152,9 +152,9 @@ impl Watches {
         let mut satisfied = Vec::new();
         self.all.retain(|_, watch| {
             let Some(waiter) = watch.waiter.upgrade() else { return false };
-            let news = (!watch.is_reported).then_some(watch.slot);
+            let unreported = (!watch.is_reported).then_some(watch.slot);
             watch.is_reported = true;
-            match waiter.on_change(news, bytes) {
+            match waiter.on_change(unreported, bytes) {
                 WaitStatus::Waiting => return true,
                 WaitStatus::Satisfied => satisfied.push(waiter),
                 WaitStatus::NotWaiting => {}

@@ -126,14 +126,14 @@ impl Partition {
         let moved = leader.on_append(end, now.mono);
         let (log_start, high_watermark) = (inner.log.start(), leader.high_watermark());
         let commit_status = if acks == -1 && appended.offsets.end > high_watermark {
-            let (promise, ticket) = promise();
+            let (promise, pending) = promise();
             // A retry also waits for later records in the log: the leader keeps its waiters in the order of offsets.
             leader.wait_for_commit(end, promise);
-            CommitStatus::Pending(ticket)
+            CommitStatus::Pending(pending)
         } else if acks == 1 && leader.must_flush() {
-            let (promise, ticket) = promise();
+            let (promise, pending) = promise();
             leader.wait_for_flush(promise);
-            CommitStatus::Pending(ticket)
+            CommitStatus::Pending(pending)
         } else {
             CommitStatus::Done
         };
@@ -288,10 +288,10 @@ impl Partition {
         let by_followers = if leader.followers_deleted_before(to) {
             CommitStatus::Done
         } else {
-            let (promise, ticket) = promise();
+            let (promise, pending) = promise();
             leader.remove_deletion_waiters(CommitPromise::is_abandoned);
             leader.wait_for_deletion(to, promise);
-            CommitStatus::Pending(ticket)
+            CommitStatus::Pending(pending)
         };
         // Load the directory under the lock: a log that moves to another directory has its start written there first.
         Ok(DeletedRecords { start, dir: self.dir(), followers_deleted: by_followers })

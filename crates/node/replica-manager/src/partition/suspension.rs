@@ -24,8 +24,8 @@ impl Partition {
             "the disk or its quota filled up while segments were being changed: the replica is offline until space is \
              freed, and then recovers without a restart"
         );
-        for (promise, answer) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
-            promise.complete(answer);
+        for (promise, response) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
+            promise.complete(response);
         }
     }
 

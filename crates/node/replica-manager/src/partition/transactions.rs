@@ -138,11 +138,11 @@ impl Partition {
             return Err(AppendError::NotEnoughReplicas);
         }
         if !takes_marker {
-            let (promise, ticket) = promise();
+            let (promise, pending) = promise();
             leader.wait_for_disk(promise);
             return Ok((
                 inner.log.end()..inner.log.end(),
-                ticket,
+                pending,
                 PartitionEffects { needs_sync: true, ..inner.collect_effects(false) },
             ));
         }
@@ -153,12 +153,12 @@ impl Partition {
             Err(error) => return Err(self.on_append_error(inner, error)),
         };
         let is_moved = leader.on_append(inner.log.end(), now.mono);
-        let (promise, ticket) = promise();
+        let (promise, pending) = promise();
         leader.wait_for_disk(promise);
         // A committed marker may release old records to readers of committed data, so they all look again.
         let effects = inner.collect_effects(is_moved);
         let woken =
             inner.waiters.on_append(batch.len() as i64, false).into_iter().chain(effects.fetches_to_wake).collect();
-        Ok((appended.offsets, ticket, PartitionEffects { fetches_to_wake: woken, needs_sync: true, ..effects }))
+        Ok((appended.offsets, pending, PartitionEffects { fetches_to_wake: woken, needs_sync: true, ..effects }))
     }
 }

@@ -171,11 +171,11 @@ impl Meter {
         state.debt.1 = now + wait;
         state.running.waits += 1;
         state.running.waited += wait;
-        let is_news = state.logged_at.is_none_or(|at| at.plus_ms(LOGGED_EVERY_MS) <= now);
-        if is_news {
+        let should_log = state.logged_at.is_none_or(|at| at.plus_ms(LOGGED_EVERY_MS) <= now);
+        if should_log {
             state.logged_at = Some(now);
         }
-        (wait, is_news)
+        (wait, should_log)
     }
 
     /// Until when a client that has just sent a request must wait, for at most `window`. The time that the request

@@ -14,7 +14,7 @@ use crate::response::{DelayedResponse, ResponseFrame};
 pub struct LoopbackRequest {
     pub correlation_id: i32,
     pub version: i16,
-    pub answer: Box<dyn DelayedResponse>,
+    pub delayed: Box<dyn DelayedResponse>,
 }
 
 impl fmt::Debug for LoopbackRequest {
@@ -26,9 +26,9 @@ impl fmt::Debug for LoopbackRequest {
 impl LoopbackRequest {
     /// Hands the response to the caller, if it is ready.
     pub fn end(&mut self, outbox: &Outbox, now: Now, waker: &Waker) -> bool {
-        let Poll::Ready(answer) = self.answer.poll(now, waker) else { return false };
-        let answer = answer.map_err(|_| NoResponse::Disconnected);
-        outbox.complete(self.correlation_id, answer.and_then(|response| RawResponse::own(response, self.version)));
+        let Poll::Ready(result) = self.delayed.poll(now, waker) else { return false };
+        let result = result.map_err(|_| NoResponse::Disconnected);
+        outbox.complete(self.correlation_id, result.and_then(|response| RawResponse::own(response, self.version)));
         true
     }
 }

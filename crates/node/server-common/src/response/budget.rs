@@ -60,9 +60,9 @@ impl EncodedList {
         room: &ResponseBudget,
         shell: &M,
         asked: &[Q],
-        answer: impl Fn(&Q, bool) -> T,
+        response: impl Fn(&Q, bool) -> T,
     ) -> Self {
-        Self(encode(to, room, shell, asked, answer))
+        Self(encode(to, room, shell, asked, response))
     }
 }
 
@@ -71,7 +71,7 @@ fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
     room: &ResponseBudget,
     shell: &M,
     asked: &[Q],
-    answer: impl Fn(&Q, bool) -> T,
+    element_for: impl Fn(&Q, bool) -> T,
 ) -> Result<ResponseFrame, EncodeError> {
     let format = Format { version: to.version, flexible: to.version >= M::FLEXIBLE_MIN };
     let mut writer = Writer::new();
@@ -91,11 +91,11 @@ fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
     for one in asked {
         let start = writer.len();
         let has_room = !room.is_exhausted();
-        let mut element = answer(one, has_room);
+        let mut element = element_for(one, has_room);
         element.encode(&mut writer, format)?;
         if has_room && !room.try_reserve(writer.len() - start) {
             writer.bytes_mut().truncate(start);
-            element = answer(one, false);
+            element = element_for(one, false);
             element.encode(&mut writer, format)?;
         }
         count_errors(&element, &mut errors);

@@ -50,12 +50,12 @@ impl Connection {
             }
             tls.decrypt(&mut self.buffer, &buffers)?;
             self.input_closed |= tls.has_ended();
-            let has_answer = tls.encrypted_len() > 0;
+            let has_response = tls.encrypted_len() > 0;
             if was_handshaking && !self.is_handshaking() {
                 self.identify()?;
             }
             self.promote_if_authenticated();
-            if has_answer || self.input_closed {
+            if has_response || self.input_closed {
                 return Poll::Ready(Ok(()));
             }
         }

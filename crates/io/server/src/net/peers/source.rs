@@ -225,8 +225,8 @@ impl SourceLink {
                 received.reserve_exact(needed - received.len());
             }
             let Some(frame) = take_frame(received, RESPONSE_BYTES_MAX)? else { return Ok(()) };
-            let answered = frame[FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
-            let Some((id, version, _)) = in_flight.pop_front_if(|(id, ..)| answered == Some(*id)) else {
+            let received_id = frame[FRAME_SIZE_LEN..].first_chunk().map(|id| i32::from_be_bytes(*id));
+            let Some((id, version, _)) = in_flight.pop_front_if(|(id, ..)| received_id == Some(*id)) else {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "the response does not match the request"));
             };
             *largest = frame.len().max(*largest);

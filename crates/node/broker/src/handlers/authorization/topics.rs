@@ -83,7 +83,7 @@ fn refuse_deletion(
     by: &AuthorizationContext<'_>,
     topic: &DeleteTopicState<'_>,
 ) -> Option<DeletableTopicResult<'static>> {
-    let answer = |name: Option<&Str<'_>>, error_code, message: String| DeletableTopicResult {
+    let topic_result = |name: Option<&Str<'_>>, error_code, message: String| DeletableTopicResult {
         name: name.map(|name| name.clone().into_owned()),
         topic_id: topic.topic_id,
         error_code,
@@ -92,9 +92,9 @@ fn refuse_deletion(
     let failed = |error: DeleteTopicError| {
         let is_too_new = error == DeleteTopicError::Disabled && by.version < DISABLED_SINCE;
         let code = if is_too_new { ErrorCode::INVALID_REQUEST } else { error.code() };
-        Some(answer(topic.name.as_ref(), code, error.to_string()))
+        Some(topic_result(topic.name.as_ref(), code, error.to_string()))
     };
-    let refused = |name: Option<&Str<'_>>| Some(answer(name, REFUSED, REFUSED.message().to_owned()));
+    let refused = |name: Option<&Str<'_>>| Some(topic_result(name, REFUSED, REFUSED.message().to_owned()));
     match (&topic.name, topic.topic_id) {
         (None, Uuid::ZERO) => failed(DeleteTopicError::Unnamed),
         (Some(_), id) if !id.is_zero() => failed(DeleteTopicError::NameAndId),

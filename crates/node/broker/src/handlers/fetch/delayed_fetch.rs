@@ -493,10 +493,10 @@ impl FetchOperation {
             SessionKind::Sessionless => (0, None),
             SessionKind::Full => {
                 let updates = results.iter().map(PartitionResult::session_update);
-                let answered = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(updates);
+                let returned = self.partitions.iter().map(|(_, requested)| requested.clone()).zip(updates);
                 let is_follower = self.follower.is_some();
                 let create =
-                    || Session::new(Arc::clone(&self.waiter), self.uses_topic_ids, is_follower, answered, now.mono);
+                    || Session::new(Arc::clone(&self.waiter), self.uses_topic_ids, is_follower, returned, now.mono);
                 (sessions.open(is_follower, now.mono, create), None)
             }
             SessionKind::Incremental(id) => {

@@ -112,7 +112,7 @@ pub(super) struct BatchAwaitingSchemas {
 /// The read of `_schemas` that a request waits for.
 pub(super) struct SchemaRefresh {
     awaiting_schemas: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
-    ticket: PendingResult<Result<(), String>>,
+    refreshed: PendingResult<Result<(), String>>,
     pub(super) deadline: Monotonic,
 }
 
@@ -122,11 +122,11 @@ impl SchemaRefresh {
         awaiting_schemas: Vec<(ResponseIndex, Box<BatchAwaitingSchemas>)>,
         now: Now,
     ) -> Self {
-        let (done, ticket) = promise();
+        let (done, refreshed) = promise();
         if let Some(schemas) = node.schemas.get() {
             schemas.refresh(done);
         }
-        Self { awaiting_schemas, ticket, deadline: now.mono.plus_ms(REFRESH_TIMEOUT_MS) }
+        Self { awaiting_schemas, refreshed, deadline: now.mono.plus_ms(REFRESH_TIMEOUT_MS) }
     }
 
     /// Passes the batches whose ids are known by now to `write`, and returns how the read has ended.
@@ -137,7 +137,7 @@ impl SchemaRefresh {
         now: Now,
         waker: &Waker,
     ) -> Poll<Result<(), String>> {
-        let read = match self.ticket.poll(waker) {
+        let read = match self.refreshed.poll(waker) {
             Poll::Pending if now.mono < self.deadline => return Poll::Pending,
             Poll::Ready(Ok(read)) => read,
             Poll::Pending | Poll::Ready(Err(_)) => Err("the read timed out".to_owned()),

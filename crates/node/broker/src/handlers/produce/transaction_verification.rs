@@ -106,7 +106,7 @@ pub(super) enum VerificationNeed {
 /// The batches of a request that begin a transaction.
 pub(super) struct TransactionVerification {
     unverified: Vec<(ResponseIndex, Box<UnverifiedBatch>)>,
-    ticket: PendingResult<VerificationResults>,
+    verdicts: PendingResult<VerificationResults>,
     pub deadline: Monotonic,
 }
 
@@ -137,9 +137,9 @@ impl TransactionVerification {
             partitions: unverified.iter().map(partition).collect(),
             adds_partitions: params.version >= ADDS_PARTITIONS_SINCE,
         };
-        let ticket = node.coordinators.verifier.verify(&node.metadata_cache, request, now.mono);
+        let verdicts = node.coordinators.verifier.verify(&node.metadata_cache, request, now.mono);
         // The verifier gives up earlier. This deadline matters only if no worker drives the verifier.
-        Some(Self { unverified, ticket, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
+        Some(Self { unverified, verdicts, deadline: now.mono.plus_ms(2 * VERIFICATION_TIMEOUT_MS) })
     }
 
     /// Passes the batches to `write` once the coordinator has confirmed them. `read` is how that of `_schemas` has
@@ -153,7 +153,7 @@ impl TransactionVerification {
         now: Now,
         waker: &Waker,
     ) -> Poll<()> {
-        let results = match self.ticket.poll(waker) {
+        let results = match self.verdicts.poll(waker) {
             Poll::Pending if now.mono < self.deadline => return Poll::Pending,
             Poll::Ready(Ok(results)) => results,
             Poll::Pending | Poll::Ready(Err(BrokenPromise)) => {
