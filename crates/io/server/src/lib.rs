@@ -3,7 +3,7 @@
 //! ```text
 //! net::listener ─▶ net::connection ─▶ broker::dispatch ─▶ …
 //!                        ▲                    │
-//!                        └── answers, in order ┘
+//!                        └───── responses ────┘
 //! ```
 //!
 //! The simulator is the other driver of the same [`Node`](broker::node::Node).

@@ -63,7 +63,7 @@ pub use listener::{BindError, Listener};
 /// What all connections of a node share.
 #[derive(Debug)]
 pub struct Shared {
-    /// The node that answers the requests.
+    /// The node that handles the requests.
     pub node: Arc<Node>,
     /// The certificates of the listeners.
     pub certificates: Arc<certificates::Certificates>,

@@ -63,7 +63,7 @@ pub use stores::{Disks, StoreError, check_store};
 use threads::Threads;
 
 /// The most threads per runtime that read cold data into the page cache for fetches. They start and end as needed.
-/// Readers of other files wait only if so many read a file that does not answer.
+/// Readers of other files wait only if so many read a file that does not respond.
 const COLD_READS_MAX: usize = 512;
 
 /// The most threads that download records of responses again. Each keeps up to 2 MiB in the cache meanwhile.

@@ -1,5 +1,5 @@
 //! Proposes changes of the ISR to the controller, for all partitions that this broker leads. One request carries all
-//! proposals; each is repeated until the controller has answered it.
+//! proposals; each is repeated until the controller has responded to it.
 //!
 //! Source: KIP-497; Kafka `AlterPartitionManager`.
 
@@ -29,10 +29,10 @@ type Key = (Uuid, i32);
 struct State {
     /// Partitions whose proposals have yet to be sent.
     proposing: SortedMap<Key, Arc<Partition>>,
-    /// The proposals in the last request, until they are answered, each with the size of the ISR at that time.
+    /// The proposals in the last request, until the response arrives, each with the size of the ISR at that time.
     sent: SortedMap<Key, (Arc<Partition>, IsrProposal, usize)>,
     slot: RequestSlot,
-    /// Effects of the controller's answers, for the caller to apply.
+    /// Effects of the controller's responses, for the caller to apply.
     effects: Vec<(Arc<Partition>, PartitionEffects)>,
     /// How many times an ISR shrank, and how many times one grew.
     shrinks: u64,
@@ -57,7 +57,7 @@ impl AlterPartitionManager {
         (state.shrinks, state.expands)
     }
 
-    /// Takes the effects of the controller's answers since the last call.
+    /// Takes the effects of the controller's responses since the last call.
     #[must_use]
     pub(crate) fn take_effects(&self) -> Vec<(Arc<Partition>, PartitionEffects)> {
         std::mem::take(&mut self.0.lock().effects)

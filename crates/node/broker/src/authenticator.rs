@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A connection to a listener with logins has an [`Authenticator`], which sees each request first. Any other request
-//! before the login closes the connection. After a failed login, the answer waits a moment, so that nobody can try many
-//! passwords, and then the connection closes.
+//! before the login closes the connection. After a failed login, the response waits a moment, so that nobody can try
+//! many passwords, and then the connection closes.
 //!
 //! A login ends with its token, or after `connections.max.reauth.ms`. Before that, the client logs in again on the same
 //! connection, as the same principal.
@@ -168,7 +168,7 @@ impl Authenticator {
         matches!(self.state, State::Waits(..))
     }
 
-    /// The answer to a request that has waited, once there is one. Call it before the next request starts.
+    /// The response to a request that has waited, once there is one. Call it before the next request starts.
     pub fn resume(&mut self, logins: &Logins, peer: &mut Peer, now: Now) -> Option<ResponseAction> {
         let State::Waits(_, place) = &self.state else { return None };
         let reply = place.lock().take()?;
@@ -254,7 +254,7 @@ impl Authenticator {
         ResponseAction::Close(reason)
     }
 
-    /// Answers SaslHandshake.
+    /// Handles SaslHandshake.
     fn choose(&mut self, logins: &Logins, peer: &Peer, name: &str, to: RequestInfo, now: Now) -> ResponseAction {
         let enabled = logins.enabled(&peer.listener);
         let chosen = Mechanism::from_name(name).filter(|mechanism| enabled.contains(mechanism));
@@ -447,7 +447,7 @@ impl DelayedResponse for Asked {
     }
 }
 
-/// The answer to a failed login, which waits.
+/// The response to a failed login, which waits.
 struct DelayedFailure {
     response: Option<ResponseFrame>,
     at: Monotonic,

@@ -1,8 +1,8 @@
 //! From a frame to the handler of its API.
 //!
-//! As in Apache Kafka, a request that cannot be served closes the connection without an answer: its API is unknown or
+//! As in Apache Kafka, a request that cannot be served closes the connection without a response: its API is unknown or
 //! not served here, its version is out of range, or its header or body cannot be read. ApiVersions is the exception, so
-//! that clients can find out what a node speaks: a version that is too new is answered in version 0 with error 35
+//! that clients can find out what a node speaks: a version that is too new gets a response in version 0 with error 35
 //! (KIP-511).
 //!
 //! With an authorizer, a node serves only super users and the quorum until it has loaded the metadata ([`startup`]).
@@ -425,7 +425,7 @@ fn alter_incrementally(
 
 /// Decodes a request for the active controller. Unless this node is the whole quorum, its broker forwards the request,
 /// even if the active controller is the same node: should that stop leading meanwhile, the broker can ask the next one.
-/// Otherwise the handler answers here.
+/// Otherwise the handler runs here.
 fn handle_on_controller<'f, Q, R>(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -477,8 +477,8 @@ where
     ))
 }
 
-/// Answers a request that a broker forwards for its client. If the request inside is unknown or unreadable, the answer
-/// is UNSUPPORTED_VERSION, since the broker should not have let it through.
+/// Handles a request that a broker forwards for its client. If the request inside is unknown or unreadable, the
+/// response is UNSUPPORTED_VERSION, since the broker should not have let it through.
 fn handle_envelope(
     node: &Node,
     cx: &RequestContext<'_>,

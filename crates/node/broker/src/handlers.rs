@@ -1,6 +1,6 @@
 //! One handler per API, each a plain function in a file of its own.
 //!
-//! A handler gets the node, the request and its context, and the time. It answers at once or returns a
+//! A handler gets the node, the request and its context, and the time. It responds at once or returns a
 //! [`DelayedOperation`](server_common::DelayedOperation). It may lock a partition, never two, and holds no
 //! lock when it returns. Its header says which versions it serves, how it behaves where Apache Kafka's documentation is
 //! silent, and what is still missing.

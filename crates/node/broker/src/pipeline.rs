@@ -1,15 +1,15 @@
-//! The order of requests on one connection: which may start, and when each answer is sent.
+//! The order of requests on one connection: which may start, and when each response is sent.
 //!
-//! - Answers are sent in the order of their requests.
+//! - Responses are sent in the order of their requests.
 //! - A request starts once no earlier one is waiting. A Produce may also start behind waiting Produces, if their
 //!   batches are in the log already. So producers can pipeline: batches are appended in order, but may be committed in
 //!   any order.
 //! - A request or its response can make the next request wait, so that a client which sends too much slows down.
-//! - Once the connection is closing, no more requests start, but those that did are still answered.
+//! - Once the connection is closing, no more requests start, but those that did still get their responses.
 //!
 //! Real connections and the simulator both use this module, so it depends on neither.
 //!
-//! Source: Kafka answers one request of a connection at a time (`SocketServer`, `KafkaChannel.mute`).
+//! Source: Kafka handles one request of a connection at a time (`SocketServer`, `KafkaChannel.mute`).
 
 use std::{
     collections::VecDeque,
@@ -22,7 +22,7 @@ use protocol::{
 };
 use server_common::{DelayedResponse, ResponseAction, ResponseFrame};
 
-/// Once the answers that are ready have this many bytes, they are sent before another request starts. Otherwise a
+/// Once the responses that are ready have this many bytes, they are sent before another request starts. Otherwise a
 /// client that does not read could fill the memory with small requests.
 const READY_BYTES_MAX: usize = 1 << 20;
 
@@ -31,11 +31,11 @@ enum Slot {
     Waiting(Box<dyn DelayedResponse>),
 }
 
-/// The requests of a connection that were started but whose answers are not sent yet.
+/// The requests of a connection that were started but whose responses are not sent yet.
 #[derive(Default)]
 pub struct Pipeline {
     slots: VecDeque<Slot>,
-    /// The bytes of the answers that are ready.
+    /// The bytes of the responses that are ready.
     ready_bytes: usize,
     closing: Option<&'static str>,
     muted_until: Option<Monotonic>,
@@ -68,7 +68,7 @@ impl Pipeline {
         }
     }
 
-    /// Adds the answer to the request that was started last.
+    /// Adds the response to the request that was started last.
     pub fn push(&mut self, action: ResponseAction) {
         match action {
             ResponseAction::Send(response) => {
@@ -117,7 +117,7 @@ impl Pipeline {
     /// Polls all waiting requests. `waker` is called when polling again is worthwhile.
     ///
     /// # Errors
-    /// A request will never get its answer: close the connection.
+    /// A request will never get its response: close the connection.
     pub fn poll(&mut self, now: Now, waker: &Waker) -> Result<(), &'static str> {
         let mut muted_until = Monotonic::default();
         for slot in &mut self.slots {
@@ -135,13 +135,13 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Whether the next answer can be sent now.
+    /// Whether the next response can be sent now.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         matches!(self.slots.front(), Some(Slot::Ready(_)))
     }
 
-    /// The next answer, if it can be sent now.
+    /// The next response, if it can be sent now.
     pub fn pop(&mut self) -> Option<ResponseFrame> {
         match self.slots.pop_front()? {
             Slot::Ready(response) => {
@@ -155,13 +155,13 @@ impl Pipeline {
         }
     }
 
-    /// Whether an answer may grow while it waits; see [`DelayedResponse::may_grow`].
+    /// Whether a response may grow while it waits; see [`DelayedResponse::may_grow`].
     #[must_use]
     pub fn may_grow(&self) -> bool {
         self.slots.iter().any(|slot| matches!(slot, Slot::Waiting(pending) if pending.may_grow()))
     }
 
-    /// Whether all answers were sent.
+    /// Whether all responses were sent.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.slots.is_empty()
@@ -179,7 +179,7 @@ impl Pipeline {
 mod tests {
     use super::*;
 
-    /// Answers with the byte `ready_at` once the clock has reached that number.
+    /// Responds with the byte `ready_at` once the clock has reached that number.
     struct Wait {
         ready_at: u8,
         allows_pipelining: bool,

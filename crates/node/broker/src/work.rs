@@ -121,13 +121,14 @@ impl fmt::Debug for Work {
 pub const LIST: &[Work] = &[
     // Runs Raft, syncs the metadata log, and sends heartbeats. Never waits for `metadata` or the controller.
     Work::single("raft", |_| Box::<raft::RaftDriver>::default(), |node, _| node.quorum.notify()),
-    // Publishes and applies committed metadata, answers requests that waited for it, and runs the controller's timers.
+    // Publishes and applies committed metadata, completes requests that waited for it, and runs the controller's
+    // timers.
     Work::single("metadata", |_| Box::new(Plain(Node::follow_metadata)), |node, _| &node.publisher.notify),
     // Runs the coordinators' timers. Never waits for a disk.
     Work::single("timer", |_| Box::new(Plain(tick)), |node, _| &node.coordinators.notifiers.timers),
     // Loads the partitions of coordinators, and opens logs that had no space earlier.
     Work::single("loader", |_| Box::new(Plain(load)), |node, _| &node.coordinators.notifiers.loading),
-    // Answers this node's requests to itself.
+    // Handles this node's requests to itself.
     Work::single("errands", |_| Box::<LoopbackWorker>::default(), |node, _| &node.loopback_requests),
     // Asks transaction coordinators whether transactions are open.
     Work::single("verifier", |_| Box::new(Plain(verify)), |node, _| &node.coordinators.verifier.notify),

@@ -6,7 +6,7 @@ use coordinator::group::Response;
 use protocol::types::{Monotonic, Now};
 use server_common::{BrokenPromise, DelayedOperation, PendingResult, Reply};
 
-/// A reply with the ticket's response, converted by `convert`.
+/// A reply with the pending response, converted by `convert`.
 pub(crate) fn mapped<R: Send + 'static>(
     mut pending: PendingResult<Response>,
     convert: impl FnOnce(Response) -> R + Send + 'static,
@@ -17,7 +17,7 @@ pub(crate) fn mapped<R: Send + 'static>(
     }
 }
 
-/// Converts the response of a ticket.
+/// Converts a pending response.
 struct Mapped<F> {
     pending: PendingResult<Response>,
     convert: Option<F>,
@@ -41,20 +41,20 @@ where
     }
 }
 
-/// A response, or the ticket for it. A request may have thousands of them.
+/// A response that is ready or pending. A request may have thousands of them.
 enum Slot<A> {
     Waiting(PendingResult<A>),
     Ready(A),
 }
 
-/// Waits for several tickets, and combines their responses.
+/// Waits for several pending responses, and combines them.
 pub struct Gather<A, F> {
     slots: Vec<Slot<A>>,
     finish: Option<F>,
 }
 
 impl<A: Send + 'static, R: Send + 'static, F: FnOnce(Vec<A>) -> R + Send + 'static> Gather<A, F> {
-    /// The reply that `finish` makes from all responses, in the order of `tickets`.
+    /// The reply that `finish` makes from all responses, in the order of `pending`.
     pub fn reply(pending: impl IntoIterator<Item = PendingResult<A>>, finish: F) -> Reply<R> {
         let slots = pending.into_iter().map(|mut pending| match pending.poll(Waker::noop()) {
             Poll::Ready(Ok(response)) => Slot::Ready(response),

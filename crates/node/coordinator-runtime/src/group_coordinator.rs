@@ -133,7 +133,7 @@ impl GroupCoordinatorService {
         gather::mapped(self.with_caller(cx.into(), submit), convert)
     }
 
-    /// Asks the coordinator of `group`. The ticket may be answered already.
+    /// Passes a request to the coordinator of `group`. The result may be ready at once.
     pub fn schedule(
         &self,
         client: GroupClient<'_>,

@@ -29,7 +29,7 @@ const RESPONSE_TIMEOUT_MS: u64 = 30_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// When the first search begins after a crash. Coordinators need time to read their logs.
 const START_MS: u64 = 60_000;
-/// How long to wait before a second look, or before another try if a broker did not answer.
+/// How long to wait before a second look, or before another try if a broker did not respond.
 const AGAIN_MS: u64 = 30_000;
 /// The most transactions in one search. The others have their turn once these have ended.
 const TRANSACTIONS_MAX: usize = 10_000;
@@ -157,7 +157,7 @@ impl State {
         }
     }
 
-    /// Whether all brokers have answered. `None` while responses are outstanding.
+    /// Whether all brokers have responded. `None` while responses are outstanding.
     fn hear(&mut self, now: Monotonic, waker: &Waker) -> Option<bool> {
         let Self { asked, known, .. } = self;
         let mut is_complete = true;

@@ -304,7 +304,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         self.shard(partition).is_some_and(is_loaded)
     }
 
-    /// Asks the coordinator responsible for `id`. The ticket may be answered already.
+    /// Asks the coordinator responsible for `id`. The result may be ready at once.
     pub fn submit(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
         self.submit_to(self.partition_of(id).unwrap_or(-1), request, now)
     }
@@ -338,7 +338,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     }
 
     /// For facts that a coordinator can rediscover after a crash. Their records are synced with the next request, or
-    /// within a second. Only a refusal is answered at once. Timers that the request makes due run at once, too.
+    /// within a second. Only a rejection is returned at once. Timers that the request makes due run at once, too.
     pub(crate) fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
         self.ask_with(partition, request, None, SyncPolicy::WithTheNext, None, now)
     }
@@ -387,7 +387,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     /// Ends a transaction in the log of a partition, and in the state of its coordinator.
     ///
     /// # Returns
-    /// A ticket that is answered once the marker is committed.
+    /// A result that is ready once the marker is committed.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or the reason why the log refused the marker.

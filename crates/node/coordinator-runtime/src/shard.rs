@@ -263,7 +263,7 @@ impl<C: CoordinatorKind> CoordinatorShard<C> {
         }
     }
 
-    /// Carries out what the coordinator decided: appends its records, or answers.
+    /// Carries out what the coordinator decided: appends its records, or responds.
     fn take(
         &mut self,
         replicas: &ReplicaManager,

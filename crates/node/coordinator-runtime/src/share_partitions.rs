@@ -113,7 +113,7 @@ impl SharePartitionManager {
         ShareGroupConfig::of(&self.metadata_cache, group)
     }
 
-    /// Asks the coordinator of a share partition. The ticket always gets a response, if only that there is no
+    /// Asks the coordinator of a share partition. There is always a response, if only that there is no
     /// coordinator.
     pub fn ask(&self, key: SharePartitionKey, body: Body, now: Now) -> PendingResult<Response> {
         let (promise, pending) = server_common::promise();

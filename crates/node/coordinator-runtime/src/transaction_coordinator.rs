@@ -91,7 +91,7 @@ impl TransactionCoordinatorService {
         }
     }
 
-    /// Asks the coordinator of a transactional id. The ticket may be answered already.
+    /// Asks the coordinator of a transactional id. The result may be ready at once.
     pub fn submit(&self, request: Request<'_>, now: Now) -> PendingResult<Response> {
         let id = request.transactional_id().unwrap_or_default().to_owned();
         self.runtime.submit(&Str::from(id), request, now)

@@ -1,16 +1,16 @@
 //! Lets partition leaders ask the transaction coordinator before they append the first batch of a transaction.
 //!
 //! ```text
-//! producer ─▶ first batch ─▶ guard ─▶ Question ─▶ AddPartitionsToTxn ─▶ coordinator
-//!         ◀─ answer ◀─ append with the guard ◀─ ticket ◀──── verdicts ◀──┘
+//! producer ─▶ first batch ─▶ guard ─▶ verify() ─▶ AddPartitionsToTxn ─▶ coordinator
+//!         ◀─ result ◀─ append with the guard ◀─ pending ◀─── verdicts ◀──┘
 //! ```
 //!
 //! - In the second version of transactions, the coordinator adds the partition when the leader asks. In the first, the
 //!   client has added it already, and the coordinator only checks (`verify_only`).
-//! - Questions gather while a request to the same coordinator is in flight, and share the next request. That one waits
-//!   for the first response, but only for `MOMENT_MS`.
+//! - Verifications gather while a request to the same coordinator is in flight, and share the next request. That one
+//!   waits for the first response, but only for `MOMENT_MS`.
 //! - While the producer's previous transaction is being completed, the coordinator delays its response. If that takes
-//!   too long, it answers CONCURRENT_TRANSACTIONS, as Kafka's coordinators do at once. The leader then retries for
+//!   too long, it returns CONCURRENT_TRANSACTIONS, as Kafka's coordinators do at once. The leader then retries for
 //!   `add.partitions.to.txn.retry.backoff.max.ms`.
 //!
 //! If a marker arrives during verification, Kafka returns INVALID_TXN_STATE. Milena returns a retriable error, because
@@ -52,7 +52,7 @@ const CONNECTIONS: usize = 4;
 /// How long later questions wait for a response to an earlier request before they are sent as well.
 const MOMENT_MS: u64 = 5;
 
-/// How long a coordinator may take to answer. The default of Kafka's `request.timeout.ms`.
+/// How long a coordinator may take to respond. The default of Kafka's `request.timeout.ms`.
 pub const VERIFICATION_TIMEOUT_MS: u64 = 30_000;
 
 /// The most transactions in one request.
@@ -74,7 +74,7 @@ pub struct VerificationRequest {
     pub adds_partitions: bool,
 }
 
-/// The coordinator's answer for each partition of a [`VerificationRequest`], in the same order. NONE: the batch may be
+/// The coordinator's result for each partition of a [`VerificationRequest`], in the same order. NONE: the batch may be
 /// appended.
 pub type VerificationResults = Vec<ErrorCode>;
 
@@ -110,7 +110,7 @@ struct InFlight {
 #[derive(Default)]
 struct State {
     talks: SortedMap<BrokerId, CoordinatorQueue>,
-    /// Questions to repeat, ordered by time.
+    /// Verifications to repeat, ordered by time.
     again: VecDeque<(Monotonic, Waiting)>,
 }
 
@@ -310,7 +310,7 @@ fn transaction(question: &VerificationRequest) -> AddPartitionsToTxnTransaction<
     }
 }
 
-/// Answers each question with the coordinator's verdicts. Returns the questions to repeat.
+/// Completes each verification with the coordinator's results. Returns those to repeat.
 fn settle(about: Vec<Waiting>, response: &AddPartitionsToTxnResponse<'_>, now: Monotonic) -> Vec<Waiting> {
     let mut codes = SortedMap::new();
     for transaction in &response.results_by_transaction {

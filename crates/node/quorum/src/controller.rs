@@ -3,7 +3,7 @@
 //! ```text
 //! request ─▶ lock ─▶ decide ─▶ the quorum appends ─▶ replay ─▶ unlock     the next decision builds on this one
 //!                                                       ⋮
-//!                        committed ─▶ the image is published ─▶ the request is answered
+//!                        committed ─▶ the image is published ─▶ the response is sent
 //! ```
 //!
 //! Requests are messages of the protocol ([`Decide`]), so it makes no difference which node sends them. The next
@@ -88,7 +88,7 @@ enum DecisionOutcome {
 /// A request that waits for a decision to be committed, or the lines about it for the log.
 type Waiting = Box<dyn FnOnce(DecisionOutcome) + Send>;
 
-/// A request that waited, and can be answered now.
+/// A request that waited, and can complete now.
 pub struct CompletedRequest(Waiting);
 
 impl CompletedRequest {
@@ -398,8 +398,8 @@ impl QuorumController {
         self.decide_for(request, reason, &mut Mutations::default(), now).map(|decision| decision.unwrap_or(refusal))
     }
 
-    /// Decides on the request of a client, and answers once the decision is committed, with everything that it is based
-    /// on. Then the log says what `audit` has changed.
+    /// Decides on the request of a client, and responds once the decision is committed, with everything that it is
+    /// based on. Then the log says what `audit` has changed.
     pub fn decide<Q: Decide>(&self, request: &Q, audit: AuditContext, now: Now) -> Reply<Decision<Q::Response>>
     where
         Q::Response: Send + 'static,
@@ -579,7 +579,7 @@ impl QuorumController {
         }
     }
 
-    /// Notes that no process answers at the address of a broker whose place another process wants.
+    /// Notes that no process responds at the address of a broker whose place another process wants.
     fn note_vacated(&self, id: BrokerId, epoch: i64) {
         if let Some(active) = self.lock_active().as_mut().filter(|active| active.is_registered(id, epoch)) {
             active.controller.note_vacated(id);
@@ -606,8 +606,8 @@ impl QuorumController {
         locked.as_ref().map(|active| active.controller.next_due(&active.sessions, &active.timetable))
     }
 
-    /// Returns what is committed now, oldest first, and the requests that waited for it. Answer them after the images
-    /// are published. While the controller is inactive, this reads the log.
+    /// Returns what is committed now, oldest first, and the requests that waited for it. Respond to them after the
+    /// images are published. While the controller is inactive, this reads the log.
     ///
     /// # Errors
     /// The log cannot be read.

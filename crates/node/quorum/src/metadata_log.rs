@@ -4,7 +4,7 @@
 //! ```text
 //! controller ─▶ append ─▶ raft places ─▶ log appends
 //!                                          ⋮  (other batches are appended meanwhile)
-//! thread `raft` ─▶ fdatasync ─▶ sync mark ─▶ raft: committed ─▶ News
+//! thread `raft` ─▶ fdatasync ─▶ sync mark ─▶ raft: committed ─▶ QuorumEvent
 //! ```
 //!
 //! While one sync is running, any number of batches gather for the next, so thousands of decisions cost a handful of

@@ -100,7 +100,7 @@ enum Load {
     Heavy,
 }
 
-/// A link, and the news for the worker that takes it next.
+/// A link, and the partition changes for the worker that takes it next.
 #[derive(Debug)]
 struct Slot {
     /// `None` while a worker has it.
@@ -252,7 +252,7 @@ impl ReplicaFetcherManager {
         }
     }
 
-    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call
+    /// Lets `complete` pass a response to the outbox without waking a worker. The caller has to call
     /// [`fetcher_step_once`] next, or wake one.
     pub fn deliver(&self, complete: impl FnOnce()) {
         self.links.lock().deliveries += 1;
@@ -266,7 +266,7 @@ impl ReplicaFetcherManager {
         self.links.lock().slots.iter().map(|(id, slot)| ((id.leader, id.index), slot.fetches)).collect()
     }
 
-    /// Gives a link news about a partition. Returns whether the caller has to wake a worker.
+    /// Tells a link that a partition has changed. Returns whether the caller has to wake a worker.
     #[must_use]
     fn tell(&self, links: &mut Links, id: LinkId, key: Key, partition: Option<&Arc<Partition>>) -> bool {
         let partition = partition.filter(|_| !links.is_stuck(key));

@@ -188,7 +188,7 @@ impl ReplicaManager {
         replicas
     }
 
-    /// Acts on the side effects of a call to a partition: queues a sync or an ISR proposal, and answers waiting
+    /// Acts on the side effects of a call to a partition: queues a sync or an ISR proposal, and completes waiting
     /// requests. Does not act on a high watermark that moved: only coordinators need that, and the leader of an
     /// internal topic passes it on.
     pub fn apply_effects(&self, partition: &Arc<Partition>, effects: PartitionEffects) {

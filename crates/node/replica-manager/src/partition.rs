@@ -349,7 +349,7 @@ impl Partition {
         self.needs_space.load(Ordering::Acquire)
     }
 
-    /// Takes the partition offline, because its directory failed. Requests that wait are answered with an error.
+    /// Takes the partition offline, because its directory failed. Waiting requests fail.
     pub(crate) fn go_offline(&self) -> PartitionEffects {
         let mark = |this: &Self| {
             this.is_open.store(false, Ordering::Release);

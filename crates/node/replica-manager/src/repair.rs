@@ -4,7 +4,7 @@
 //! *rounds*. A round that leaves a hole is repeated later, and at once when another replica returns. Meanwhile the
 //! replica stays in sync and keeps leading, because everything but the hole is intact.
 //!
-//! The request to another replica is a consumer's Fetch, which followers answer too, also those of Apache Kafka. So a
+//! The request to another replica is a consumer's Fetch, which followers serve too, also those of Apache Kafka. So a
 //! leader repairs itself from its followers, without a new API or metadata record.
 
 use std::{sync::Arc, task::Waker};

@@ -65,7 +65,7 @@ struct QueuedTopic {
 struct WaitingClient {
     /// The topics that neither exist nor were refused yet.
     names: SortedSet<String>,
-    /// The client gets an answer by then in any case.
+    /// The client gets a response by then in any case.
     deadline: Monotonic,
     promise: Promise<()>,
 }
@@ -90,7 +90,7 @@ struct State {
 }
 
 impl State {
-    /// Answers clients whose topics all exist by now, were refused, or took too long.
+    /// Responds to clients whose topics all exist by now, were refused, or took too long.
     fn complete_waiting(&mut self, image: &Image, refused: &SortedSet<String>, now: Monotonic) {
         let is_over = |waiting: &mut WaitingClient| {
             waiting.names.retain(|name| image.topics.by_name(name).is_none() && !refused.contains(name));

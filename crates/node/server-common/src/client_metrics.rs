@@ -160,7 +160,7 @@ pub struct ClientInstance {
     pub id: Uuid,
     /// The subscription for which the rest holds.
     pub subscription: i32,
-    /// When it last got an answer to its question, or last pushed.
+    /// When it last got a response to GetTelemetrySubscriptions, or last pushed.
     pub heard_at: Option<Monotonic>,
     /// Whether it has pushed since its question. The first push may come at once.
     pub has_pushed: bool,

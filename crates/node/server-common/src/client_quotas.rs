@@ -1,6 +1,6 @@
 //! Keeps clients within their quotas. The metadata say which quota counts; a [`Meter`] says how much of it is used.
 //!
-//! A client above its quota is in debt. Its answer names the time until the debt is paid, and its connection starts no
+//! A client above its quota is in debt. Its response has the time until the debt is paid, and its connection starts no
 //! request before then. `dispatch` does both.
 //!
 //! A connection keeps its meters until the quotas or its client id change. While the cluster has no quotas, a request
@@ -49,7 +49,7 @@ pub struct QuotaState {
     meters: [Option<Option<Arc<Meter>>>; 4],
     /// The meter that gets the time of the last request.
     pub timed: Option<Arc<Meter>>,
-    /// Until when the last request mutes the connection, whenever it is answered.
+    /// Until when the last request mutes the connection, whenever it completes.
     pub muted_until: Monotonic,
     /// When its first Produce may start at the latest.
     pub first_produce_at: Option<Monotonic>,

@@ -1,7 +1,7 @@
 //! Forwards clients' requests to the active controller. The broker wraps the whole request in an Envelope, and returns
 //! the controller's response unchanged.
 //!
-//! Requests wait here until there is a controller. If the controller does not answer, or no longer leads the quorum,
+//! Requests wait here until there is a controller. If the controller does not respond, or no longer leads the quorum,
 //! the broker sends them again, to the next one. The first attempt may have succeeded all the same: as with Apache
 //! Kafka, a client can get TOPIC_ALREADY_EXISTS for the topic it has just created.
 //!
@@ -49,7 +49,7 @@ const UNDER_WAY_MAX: usize = 3;
 /// The most bytes that may wait here. A single request may be larger.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Why the controller did not answer a request.
+/// Why the controller did not respond to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Failure {
     /// No response came in time, or too many bytes wait already.
@@ -274,7 +274,7 @@ const PRINCIPAL_VERSION: i16 = 0;
 /// Checks an Envelope, and returns who sent the request in it, and from where.
 ///
 /// # Errors
-/// The error code to answer with. The enclosed request is not checked.
+/// The error code to respond with. The enclosed request is not checked.
 pub fn parse_envelope(envelope: &EnvelopeRequest<'_>) -> Result<(Principal, SocketAddr), ErrorCode> {
     let unknown = ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE;
     let principal = envelope.request_principal.as_deref().unwrap_or_default();

@@ -3,11 +3,11 @@
 //! itself, and the simulator delivers them in memory.
 //!
 //! ```text
-//! ask ──▶ OutgoingRequest ──▶ take … the other node … ──▶ answered ──▶ PendingResponse::poll
+//! ask ──▶ OutgoingRequest ──▶ take … the other node … ──▶ complete ──▶ PendingResponse::poll
 //! ```
 //!
 //! The caller keeps the [`PendingResponse`] and polls it; a response wakes the caller, but never calls back into it.
-//! The carrier that takes a request has to answer it, if only with a [`NoResponse`]. A request is encoded when it is
+//! The carrier that takes a request has to complete it, if only with a [`NoResponse`]. A request is encoded when it is
 //! sent, in the latest version that both nodes know.
 //!
 //! Source: Kafka `NodeToControllerChannelManager`, `InterBrokerSendThread`, `KafkaNetworkChannel`.
@@ -54,7 +54,7 @@ impl Destination {
     }
 }
 
-/// A connection to another node. Requests to one destination arrive in order, and are answered in order.
+/// A connection to another node. Requests to one destination arrive in order, and so do their responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Destination {
     /// The controller listener of a node, for the metadata log itself. A fetch that waits here delays nothing else.

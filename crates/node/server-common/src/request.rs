@@ -172,7 +172,7 @@ pub struct RequestContext<'a> {
     pub frame: &'a [u8],
     /// The Envelope around the request, if a broker forwards it for a client.
     pub envelope: Option<RequestInfo>,
-    /// The memory that the answer may still take.
+    /// The memory that the response may still take.
     pub budget: ResponseBudget,
     /// What the sender may do; `None` for everything.
     pub permissions: Option<Permissions>,
@@ -257,7 +257,7 @@ impl RequestContext<'_> {
         quota_state.fetch_throttled_until.is_none().then(|| max_bytes.min(bytes as i32))
     }
 
-    /// The metadata to answer from: those that the sender's permissions follow from.
+    /// The metadata for the response: those that the sender's permissions follow from.
     pub fn image(&self, metadata_cache: &MetadataCache) -> Arc<Image> {
         self.permissions.as_ref().map_or_else(|| metadata_cache.image(), |permissions| Arc::clone(permissions.image()))
     }

@@ -1,10 +1,11 @@
-//! The answers of handlers, and how the node waits for those that take time.
+//! The responses of handlers, and how the node waits for those that take time.
 //!
-//! A handler is a plain function. It answers at once, or it returns a [`DelayedOperation`]: a value that can be polled
-//! for the answer, and that names a deadline. A connection's task polls it under tokio, the simulator on its single
-//! thread. Both can use the same value, because it holds all that the answer is made from and needs only a [`Waker`].
+//! A handler is a plain function. It responds at once, or it returns a [`DelayedOperation`]: a value that can be polled
+//! for the response, and that names a deadline. A connection's task polls it under tokio, the simulator on its single
+//! thread. Both can use the same value, because it holds all that the response is built from and needs only a
+//! [`Waker`].
 //!
-//! The most common `DelayedOperation` is a [`PendingResult`]: it gets its answer from the holder of the matching
+//! The most common `DelayedOperation` is a [`PendingResult`]: it gets its value from the holder of the matching
 //! [`Promise`].
 
 use std::{
@@ -30,27 +31,27 @@ pub(crate) use fields::ErrorCounts;
 
 const LOG_TARGET: &str = "milena_broker::answer";
 
-/// A handler's answer.
+/// A handler's response.
 pub enum Reply<R> {
-    /// This answer.
+    /// This response.
     Now(R),
-    /// An answer that takes time.
+    /// A response that takes time.
     Later(Box<dyn DelayedOperation<Output = R> + Send>),
-    /// No answer, because the client does not expect one (acks=0).
+    /// No response, because the client does not expect one (acks=0).
     NoResponse,
-    /// No answer. The connection is closed, because the client could not understand an answer or expects none.
+    /// No response. The connection is closed, because the client could not understand a response or expects none.
     Close(&'static str),
 }
 
 impl<R> Reply<R> {
-    /// Replies with the answer of `operation`.
+    /// Replies with the response of `operation`.
     pub fn later(operation: impl DelayedOperation<Output = R> + Send + 'static) -> Self {
         Self::Later(Box::new(operation))
     }
 }
 
 impl<R: 'static> Reply<R> {
-    /// Changes the answer with `then`, once there is one.
+    /// Changes the response with `then`, once there is one.
     pub fn map<S: 'static>(self, then: impl FnOnce(R) -> S + Send + 'static) -> Reply<S> {
         match self {
             Self::Now(value) => Reply::Now(then(value)),
@@ -62,7 +63,7 @@ impl<R: 'static> Reply<R> {
 }
 
 impl<R: 'static> Reply<R> {
-    /// Passes the answer to `next`, once there is one, and replies as `next` does.
+    /// Passes the response to `next`, once there is one, and replies as `next` does.
     pub fn and_then<S: 'static>(self, now: Now, next: impl FnOnce(R, Now) -> Reply<S> + Send + 'static) -> Reply<S> {
         match self {
             Self::Now(value) => next(value, now),
@@ -73,7 +74,7 @@ impl<R: 'static> Reply<R> {
     }
 }
 
-/// Two waits, one after the other. The answer to the first makes the second.
+/// Two waits, one after the other. The response to the first makes the second.
 enum Chained<R, S, F> {
     First(Box<dyn DelayedOperation<Output = R> + Send>, Option<F>),
     Second(Box<dyn DelayedOperation<Output = S> + Send>),
@@ -134,15 +135,15 @@ impl<R> From<R> for Reply<R> {
     }
 }
 
-/// There will be no answer, because its [`Promise`] was dropped.
+/// There will be no response, because its [`Promise`] was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokenPromise;
 
-/// An answer that takes time.
+/// A response that takes time.
 pub trait DelayedOperation {
     type Output;
 
-    /// Returns the answer, if it is ready. Otherwise it calls `waker` when polling again is worthwhile. Poll again at
+    /// Returns the response, if it is ready. Otherwise it calls `waker` when polling again is worthwhile. Poll again at
     /// the [`deadline`](Self::deadline) too, even if `waker` was not called.
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Output, BrokenPromise>>;
 
@@ -155,12 +156,12 @@ pub trait DelayedOperation {
         false
     }
 
-    /// Whether the client expects no answer (acks=0). Its next request still has to wait.
+    /// Whether the client expects no response (acks=0). Its next request still has to wait.
     fn expects_no_response(&self) -> bool {
         false
     }
 
-    /// Whether the answer may grow while it waits, as that of a fetch does.
+    /// Whether the response may grow while it waits, as that of a fetch does.
     fn may_grow(&self) -> bool {
         false
     }
@@ -172,14 +173,14 @@ enum PromiseState<R> {
     Broken,
 }
 
-/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the ticket gets
+/// The sending end of a [`PendingResult`]. If it is dropped before [`complete`](Self::complete), the receiver gets
 /// [`BrokenPromise`].
 pub struct Promise<R>(Arc<Mutex<PromiseState<R>>>);
 
 /// The receiving end of a [`Promise`].
 pub struct PendingResult<R>(Arc<Mutex<PromiseState<R>>>);
 
-/// Makes a promise, and the ticket for it.
+/// Makes a promise, and its pending result.
 #[must_use]
 pub fn promise<R>() -> (Promise<R>, PendingResult<R>) {
     let shared = Arc::new(Mutex::new(PromiseState::Waiting(None)));
@@ -187,12 +188,12 @@ pub fn promise<R>() -> (Promise<R>, PendingResult<R>) {
 }
 
 impl<R> Promise<R> {
-    /// Sends the answer to the ticket.
+    /// Sends the value to the [`PendingResult`].
     pub fn complete(self, value: R) {
         self.settle(PromiseState::Complete(value));
     }
 
-    /// Whether the ticket was dropped.
+    /// Whether the [`PendingResult`] was dropped.
     pub fn is_abandoned(&self) -> bool {
         Arc::strong_count(&self.0) == 1
     }
@@ -217,7 +218,7 @@ impl<R> Drop for Promise<R> {
 }
 
 impl<R> PendingResult<R> {
-    /// Wakes `waker` when there is an answer, or at once if there is one.
+    /// Wakes `waker` when there is a response, or at once if there is one.
     pub fn register_waker(&self, waker: &Waker) {
         match &mut *self.0.lock() {
             PromiseState::Waiting(registered) => *registered = Some(waker.clone()),
@@ -225,7 +226,7 @@ impl<R> PendingResult<R> {
         }
     }
 
-    /// Returns the answer, if it is ready, as [`DelayedOperation::poll`] does.
+    /// Returns the response, if it is ready, as [`DelayedOperation::poll`] does.
     pub fn poll(&mut self, waker: &Waker) -> Poll<Result<R, BrokenPromise>> {
         let mut state = self.0.lock();
         match &mut *state {
@@ -304,7 +305,7 @@ impl ResponseFrame {
 /// The initial capacity of a frame. Most responses fit without growing it.
 const FRAME_CAPACITY: usize = 256;
 
-/// Identifies the request that a response answers.
+/// Identifies the request that a response belongs to.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestInfo {
     pub api: &'static Api,
@@ -317,7 +318,7 @@ pub struct RequestInfo {
 
 /// The body of a response, which can be encoded as a frame.
 pub trait ResponseBody {
-    /// Encodes the frame that answers `request`.
+    /// Encodes the response frame for `request`.
     ///
     /// # Errors
     /// The version cannot express a value: a bug in the handler.
@@ -384,7 +385,7 @@ pub enum ResponseAction {
     Close(&'static str),
 }
 
-/// A [`DelayedOperation`] whose answer is a frame.
+/// A [`DelayedOperation`] whose response is a frame.
 pub trait DelayedResponse: Send {
     /// As [`DelayedOperation::poll`], but an error is the reason for closing the connection.
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<ResponseFrame, &'static str>>;
@@ -482,7 +483,7 @@ impl ResponseAction {
         }
     }
 
-    /// Encodes a handler's reply as the answer to `request`.
+    /// Encodes a handler's reply as the response to `request`.
     pub fn from_reply<R: ResponseBody + Send + 'static>(reply: Reply<R>, request: RequestInfo) -> Self {
         match reply {
             Reply::Now(body) => match encode_frame(body, request) {

@@ -15,7 +15,7 @@ use super::{
 const LOG_TARGET: &str = "milena_broker::replicas::remote::corruption";
 
 impl RemoteLogManager {
-    /// Replaces what is known about the corrupt records of a copy, and tells the other brokers if there is news.
+    /// Replaces what is known about the corrupt records of a copy, and tells the other brokers if that is a change.
     pub(crate) fn set_corrupt(&self, store: &RemoteStore, copy: &SegmentName, corrupt: &[OffsetRange], now: Now) {
         // A broker with an outdated mount would make the others upload everything again.
         let is_credible = corrupt.is_empty() || store.is_current(&self.expected_content(now.mono));

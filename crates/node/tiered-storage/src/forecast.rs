@@ -3,7 +3,7 @@
 //! A disk keeps every segment whose copy this node cannot see. So these bytes grow as fast as producers write, and the
 //! disk is full when they have taken its free space.
 //!
-//! A store may also fail by never answering, as a file server does. Then the workers that call it say nothing, so this
+//! A store may also fail by never responding, as a file server does. Then the workers that call it say nothing, so this
 //! runs in the worker that never does.
 
 use std::time::Duration;

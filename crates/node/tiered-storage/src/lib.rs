@@ -289,7 +289,7 @@ impl RemoteLogManager {
         self.continue_leader(partition);
     }
 
-    /// Notes whether the store lacks a copy. Returns whether that is news.
+    /// Notes whether the store lacks a copy. Returns whether that is a change.
     fn set_missing(&self, copy: &SegmentName, is_missing: bool) -> bool {
         self.segment_metadata
             .lock()

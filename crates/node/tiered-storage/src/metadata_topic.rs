@@ -54,7 +54,7 @@ struct Part {
     end: Option<Offset>,
     /// Whether `next` is out of range, for example because the topic was shortened.
     is_cut: bool,
-    /// When a fetch was last answered. The first one must not wait for new records.
+    /// When the last fetch response arrived. The first one must not wait for new records.
     heard_at: Option<Monotonic>,
     /// Whether a fetch is in progress.
     is_asked: bool,
@@ -97,7 +97,7 @@ pub(crate) struct Progress {
 }
 
 impl RemoteLogManager {
-    /// Writes a record about a partition's copies. The ticket resolves once it is committed and has been read back.
+    /// Writes a record about a partition's copies. The result is ready once it is committed and has been read back.
     pub(crate) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> PendingResult<()> {
         let (promise, pending) = promise();
         let mut progress = self.progress.lock();
@@ -167,7 +167,7 @@ impl RemoteLogManager {
         let has_changes = progress.hear(self, &mut changed, now, &waker);
         progress.ask(&leader, outbox, now, &waker);
         progress.write(&leader, outbox, now, &waker);
-        // The answer to the write may come after the record itself.
+        // The response to the write may come after the record itself.
         progress.keep_promises();
         match progress.trouble(now.mono) {
             Some(reason) => self.activity.record_failure(Cause::Metadata, reason),
@@ -249,7 +249,7 @@ impl RemoteLogManager {
 }
 
 impl Progress {
-    /// Whether all partitions of the topic have been read to their ends, and their leaders still answer.
+    /// Whether all partitions of the topic have been read to their ends, and their leaders still respond.
     pub(crate) fn is_up_to_date(&self, now: Monotonic) -> bool {
         let is_read = |part: &Part| {
             part.end.is_some_and(|end| part.next >= end)
@@ -297,7 +297,7 @@ impl Progress {
         has_changes
     }
 
-    /// Answers for the records that have been written and read back.
+    /// Completes the writes whose records have been written and read back.
     fn keep_promises(&mut self) {
         let parts = &self.parts;
         let is_read = |write: &mut Write| match write.state {

@@ -77,7 +77,8 @@ impl Needs {
         self.dirs.extend(config.all_log_dirs().into_iter().map(PathBuf::from));
     }
 
-    /// Adds the advice to the last of these messages that is about permissions, and to each about a read-only directory.
+    /// Adds the advice to the last of these messages that is about permissions, and to each about a read-only
+    /// directory.
     pub(super) fn advise<'a>(&self, messages: impl IntoIterator<Item = &'a mut String>) {
         let (mut named, mut last) = (BTreeSet::<PathBuf>::new(), None);
         for message in messages {

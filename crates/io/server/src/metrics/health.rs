@@ -37,7 +37,7 @@ impl Unhealthy {
     }
 }
 
-/// Answers health checks for as long as the server runs.
+/// Serves health checks for as long as the server runs.
 #[derive(Clone, Debug)]
 pub struct Health(pub(crate) Weak<Shared>);
 

@@ -19,7 +19,7 @@ use crate::net::{
     unauthenticated::CloseHandle,
 };
 
-/// Answers one request on each connection, until the future is dropped.
+/// Serves one request on each connection, until the future is dropped.
 pub(super) async fn serve(socket: TcpListener, pages: Arc<Pages>) {
     let (seats, mut tasks) = (ConnectionSlots::new(pages.shared.connection_limits.of_http), JoinSet::new());
     loop {

@@ -1,7 +1,7 @@
 //! How busy the node is, as the dashboards of Strimzi and Confluent ask for it.
 //!
-//! Apache Kafka has queues between the threads that read requests, those that handle them, and those that answer. Here,
-//! one thread does all three. So nothing waits in a queue, and the share of idle time is the same for all.
+//! Apache Kafka has queues between the threads that read requests, those that handle them, and those that respond.
+//! Here, one thread does all three. So nothing waits in a queue, and the share of idle time is the same for all.
 //!
 //! Source: Kafka `SocketServer`, `RequestChannel`, `KafkaRaftMetrics`.
 

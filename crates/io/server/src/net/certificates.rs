@@ -381,7 +381,7 @@ impl Certificates {
         Ok(())
     }
 
-    /// Replaces the certificates whose files or configs have changed, of the listeners for which `how` has an answer.
+    /// Replaces the certificates whose files or configs have changed, of the listeners for which `how` returns a value.
     /// What cannot be used is tried again each time: its owner may change, or the day may come from which it is valid.
     pub fn renew(&self, node: &ServerConfig, configs: &Resolved, how: impl Fn(&str) -> Option<Renew>) {
         let began = Clock::start();

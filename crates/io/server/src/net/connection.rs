@@ -572,7 +572,7 @@ impl Connection {
         deadline.into_iter().chain(self.login_deadline()).chain(self.reservation_deadline()).min()
     }
 
-    /// When the client must have logged in. A failed login only waits for its answer.
+    /// When the client must have logged in. A failed login only waits for its response.
     fn login_deadline(&self) -> Option<Monotonic> {
         match &self.authenticator {
             Some(authenticator) => authenticator.deadline(),

@@ -1,7 +1,7 @@
 //! The threads that serve connections. Any of them may wait for a disk, and the others go on.
 //!
 //! A request runs on the thread that has read it, and may block there: a write stalls, a log is being recovered, or a
-//! file server does not answer. In tokio, only one sleeping worker watches the sockets, so nobody does once that one
+//! file server does not respond. In tokio, only one sleeping worker watches the sockets, so nobody does once that one
 //! blocks; and tasks that it has woken stay with it. Here:
 //!
 //! - Every idle thread waits on the same epoll instance, and the kernel wakes one for each socket that is ready.

@@ -47,7 +47,7 @@ impl Disks {
     /// The disk of a node with this config.
     ///
     /// # Errors
-    /// [`StoreError`]. Whether the store answers is not known yet.
+    /// [`StoreError`]. Whether the store responds is not known yet.
     pub fn new(config: &ServerConfig) -> Result<Self, StoreError> {
         Self::with(config.remote_storage.as_deref(), Some(config))
     }

@@ -1,4 +1,4 @@
-//! Counts a request for the quotas of its client, names the wait in the answer, and mutes the connection.
+//! Counts a request for the quotas of its client, reports the throttle time in the response, and mutes the connection.
 //!
 //! A forwarded request is charged to its client: the controller computes the throttle time, and the broker mutes the
 //! client. The controller must never mute the broker.
@@ -22,7 +22,7 @@ use server_common::{Peer, Permissions, RequestContext, Reservation, ResponseActi
 
 use crate::node::Node;
 
-/// Applies the quotas to the answer of a request.
+/// Applies the quotas to the response to a request.
 pub(super) fn apply_quotas(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -58,7 +58,7 @@ pub(super) fn apply_quotas(
                 meter.count(response.size() as f64, now);
                 return None;
             }
-            // If empty answers counted, they could keep a low quota in debt for ever.
+            // If empty responses counted, they could keep a low quota in debt for ever.
             let bytes = if turn_at.is_some() { 0.0 } else { response.size() as f64 };
             quotas.charge(&meter, bytes, now).map(|until| turn_at.map_or(until, |at| at.min(until)))
         });

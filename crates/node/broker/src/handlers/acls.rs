@@ -1,6 +1,6 @@
 //! DescribeAcls (key 29), CreateAcls (key 30) and DeleteAcls (key 31), versions 1–3: the ACLs of the cluster.
 //!
-//! Without an authorizer, all are answered with SECURITY_DISABLED, as Apache Kafka does. Tools expect that answer:
+//! Without an authorizer, all fail with SECURITY_DISABLED, as Apache Kafka does. Tools expect that error:
 //! MirrorMaker, which copies ACLs by default, goes on without them.
 
 use metadata::{controller::Refuse, image::acls::AclFilter};

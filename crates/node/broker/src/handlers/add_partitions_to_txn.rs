@@ -27,7 +27,7 @@ use server_common::{PendingResult, Reply, RequestContext, promise};
 
 use crate::node::Node;
 
-/// One transaction of the request, kept to make its part of the answer.
+/// One transaction of the request, kept to make its part of the response.
 struct Asked {
     transactional_id: Str<'static>,
     topics: Vec<AddPartitionsToTxnTopic<'static>>,

@@ -1,10 +1,10 @@
 //! AlterReplicaLogDirs (key 34), versions 1–2: moves partitions to other log directories of this broker (KIP-113).
 //!
-//! The answer comes once a move has begun. DescribeLogDirs shows its progress, and a restart does not end it. Asking
+//! The response comes once a move has begun. DescribeLogDirs shows its progress, and a restart does not end it. Asking
 //! for the current directory cancels a move. If a request names several directories for a partition, the last one
 //! counts.
 //!
-//! | case | answer |
+//! | case | response |
 //! |---|---|
 //! | the partition does not exist | UNKNOWN_TOPIC_OR_PARTITION; once it does, it is in that directory |
 //! | its log has failed, or a move would begin while any directory is offline | KAFKA_STORAGE_ERROR |

@@ -8,7 +8,7 @@
 //! - v3: the client sends the name and version of its software. Anything but letters, digits, `-` and `.` in them is
 //!   refused with INVALID_REQUEST.
 //! - v4: lists also those supported features whose minimum is 0. Older clients cannot read them (KAFKA-17492).
-//! - A version that is too new is answered in version 0 with UNSUPPORTED_VERSION (KIP-511); see
+//! - A version that is too new gets a response in version 0 with UNSUPPORTED_VERSION (KIP-511); see
 //!   [`unsupported_version`].
 
 use protocol::{
@@ -84,7 +84,7 @@ pub(crate) fn handle(
     .into()
 }
 
-/// The answer, in version 0, to a version that this node does not know.
+/// The response, in version 0, to a version that this node does not know.
 #[must_use]
 pub(crate) fn unsupported_version() -> ApiVersionsResponse<'static> {
     ApiVersionsResponse {

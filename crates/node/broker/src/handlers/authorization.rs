@@ -1,7 +1,7 @@
 //! Which parts of a request its sender has the right to, for every API.
 //!
 //! Without an authorizer, nothing here runs. With one, a request is checked before its handler sees it. What is refused
-//! is taken out, the handler answers the rest, and then the refused parts get their errors. So handlers know nothing of
+//! is taken out, the handler serves the rest, and then the refused parts get their errors. So handlers know nothing of
 //! permissions, except where a request asks for "all", or waits: those get the [`Permissions`] from the context.
 //!
 //! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the
@@ -34,7 +34,7 @@ mod shares;
 mod topics;
 mod transactions;
 
-/// Adds the refused parts to the answer for the others.
+/// Adds the refused parts to the response for the others.
 type AddDenied<R> = Box<dyn FnOnce(R) -> R + Send>;
 
 /// A request after the check.
@@ -45,11 +45,11 @@ pub(crate) enum Authorization<Q, R> {
     Partial(Q, AddDenied<R>),
     /// All of it is refused.
     Denied(R),
-    /// All of it is refused, and the client expects no answer.
+    /// All of it is refused, and the client expects no response.
     Close(&'static str),
 }
 
-/// A request that can be checked. `R` is what its handler answers with.
+/// A request that can be checked. `R` is its handler's response.
 pub(crate) trait Authorize<R>: Sized {
     fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, R>;
 }
@@ -133,7 +133,7 @@ pub(crate) fn check<Q: Authorize<R>, R>(
     }
 }
 
-/// Lets `handler` answer what the sender has the right to.
+/// Passes the authorized part of a request to `handler`.
 pub(crate) fn handle_authorized<Q, R>(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -155,7 +155,7 @@ where
     }
 }
 
-/// The request without what was refused. `list` is where the answer has the results.
+/// The request without what was refused. `list` is where the response has the results.
 fn part<Q, R: 'static, T: Send + 'static>(
     request: Q,
     refused: Vec<T>,

@@ -1,6 +1,6 @@
 //! CreatePartitions (key 37), versions 0–3: gives topics more partitions.
 //!
-//! The rules are the controller's: [`metadata::controller::create_partitions`]. The answer comes once the decision is
+//! The rules are the controller's: [`metadata::controller::create_partitions`]. The response comes once the decision is
 //! committed and this broker acts on it.
 
 use metadata::controller::mirrors::MirrorPartitions;

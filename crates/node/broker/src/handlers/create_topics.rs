@@ -1,7 +1,7 @@
 //! CreateTopics (key 19), versions 2–7: creates topics. v5+ also returns their configs and numbers of partitions, v7
 //! their ids.
 //!
-//! The rules are the controller's: [`metadata::controller::create_topics`]. The answer comes once the decision is
+//! The rules are the controller's: [`metadata::controller::create_topics`]. The response comes once the decision is
 //! committed and this broker acts on it. The request's timeout does not matter, unless it is 0: then the request has
 //! timed out from the start.
 

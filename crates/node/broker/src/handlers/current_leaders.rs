@@ -1,5 +1,5 @@
-//! The leaders that clients should turn to instead. If this node does not lead a partition, the answer names the leader
-//! and its address, so that the client need not ask for metadata first (KIP-951).
+//! The leaders that clients should turn to instead. If this node does not lead a partition, the response names the
+//! leader and its address, so that the client need not ask for metadata first (KIP-951).
 //!
 //! Source: Kafka `KafkaApis.getCurrentLeader`.
 
@@ -12,7 +12,7 @@ use protocol::{
 };
 use replication::fetch_session::TopicKey;
 
-/// The leaders that an answer names.
+/// The leaders that a response names.
 pub(super) struct CurrentLeaders<'a> {
     image: Arc<Image>,
     listener: &'a str,

@@ -54,7 +54,7 @@ fn requester(cx: &RequestContext<'_>, principal: &dyn std::fmt::Display) -> [Str
     if cx.version() >= 3 { parts(principal) } else { <_>::default() }
 }
 
-/// Answers CreateDelegationToken. A refusal still names the owner, and who has asked.
+/// A rejection still includes the owner and the requester.
 pub(crate) fn create(
     node: &Node,
     cx: &RequestContext<'_>,
@@ -143,7 +143,7 @@ pub(crate) fn expire(
     })
 }
 
-/// Answers DescribeDelegationToken. The answer has the password of each token that the client may see.
+/// The response has the password of each token that the client may see.
 pub(crate) fn describe(
     node: &Node,
     cx: &RequestContext<'_>,

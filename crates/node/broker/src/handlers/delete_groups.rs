@@ -19,7 +19,7 @@ use server_common::{Reply, RequestContext, logging::AuditContext};
 
 use crate::node::Node;
 
-/// Answers DeleteGroups. A group named twice is deleted once.
+/// A group named twice is deleted once.
 pub(crate) fn handle(
     node: &Node,
     cx: &RequestContext<'_>,

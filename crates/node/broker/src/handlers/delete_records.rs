@@ -1,10 +1,10 @@
 //! DeleteRecords (key 21), versions 0–2: moves the start of a log forward.
 //!
 //! The offset -1 stands for the high watermark. Offsets beyond that, or below -1, are OFFSET_OUT_OF_RANGE. An offset
-//! below the start changes nothing. The answer always has the resulting start of the log. An offset inside a batch is
+//! below the start changes nothing. The response always has the resulting start of the log. An offset inside a batch is
 //! allowed: the log then starts at that offset, but a fetch from there returns the whole batch.
 //!
-//! The answer comes once the new start is on disk and all replicas that are active or could win a clean election have
+//! The response comes once the new start is on disk and all replicas that are active or could win a clean election have
 //! deleted the records. If they take longer than `timeout_ms`, it is REQUEST_TIMED_OUT.
 //!
 //! Topics that are only compacted refuse the request (POLICY_VIOLATION), and so do internal topics
@@ -108,7 +108,7 @@ pub(crate) fn handle(
     })
 }
 
-/// A partition's place in the answer: the index of its topic, and its own index there.
+/// A partition's place in the response: the index of its topic, and its own index there.
 type Place = (usize, usize);
 
 fn refuse(response: &mut DeleteRecordsResponse<'_>, (topic, partition): Place, code: ErrorCode) {
@@ -119,7 +119,7 @@ fn refuse(response: &mut DeleteRecordsResponse<'_>, (topic, partition): Place, c
 /// Some followers have yet to delete the records.
 struct Waiting {
     response: DeleteRecordsResponse<'static>,
-    /// The partitions that wait, each with the ticket for its followers.
+    /// The partitions that wait, each with a result that is pending until its followers have deleted too.
     waits: Vec<(Place, PendingResult<Result<(), ErrorCode>>)>,
     deadline: Monotonic,
 }

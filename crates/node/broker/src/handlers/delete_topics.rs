@@ -1,6 +1,6 @@
 //! DeleteTopics (key 20), versions 1–6: deletes topics; v6 by id too.
 //!
-//! The rules are the controller's: [`metadata::controller::delete_topics`]. The answer comes once the decision is
+//! The rules are the controller's: [`metadata::controller::delete_topics`]. The response comes once the decision is
 //! committed and this broker acts on it. The request's timeout does not matter, unless it is 0: then the request has
 //! timed out from the start.
 //!

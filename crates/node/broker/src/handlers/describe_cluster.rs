@@ -2,11 +2,11 @@
 //!
 //! - v1: the client chooses between the two. Broker listeners describe brokers, controller listeners controllers. The
 //!   wrong choice is MISMATCHED_ENDPOINT_TYPE, an unknown one UNSUPPORTED_ENDPOINT_TYPE. v0 has neither code, so there
-//!   a controller listener answers INVALID_REQUEST.
+//!   a controller listener returns INVALID_REQUEST.
 //! - v2: includes fenced brokers on request.
 //! - Nodes without the listener that the request came in on are left out.
 //! - Milena's own command line also gets the times at which fenced brokers were fenced, in a tagged field.
-//! - On a controller listener, the answer names the leader of the metadata quorum as the controller. On a broker
+//! - On a controller listener, the response names the leader of the metadata quorum as the controller. On a broker
 //!   listener it names any broker, as in [Metadata](super::metadata).
 
 use coordinator::group::COMMAND_LINE;

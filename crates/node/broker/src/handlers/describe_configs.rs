@@ -4,7 +4,7 @@
 //! group or a client metrics subscription does not. The broker with the empty name stands for the defaults of all
 //! brokers, and has only the configs that were set there. v3 adds types and documentation.
 //!
-//! A resource that is named twice is answered twice, as long as there is room.
+//! A resource that is named twice is described twice, within the response's memory budget.
 //!
 //! On request, a node returns its [status](protocol::status) with its own configs.
 

@@ -1,7 +1,7 @@
 //! DescribeTopicPartitions (key 75), version 0: describes topics in the order of their names, page by page (KIP-966).
 //!
 //! An empty list asks for all topics. A page has at most `response_partition_limit` partitions, and never more than
-//! `max.request.partition.size.limit`. If there are more, the answer has a cursor for the next request. Authorized
+//! `max.request.partition.size.limit`. If there are more, the response has a cursor for the next request. Authorized
 //! operations are always included.
 //!
 //! A cursor has to be at one of the requested topics; otherwise each of them gets INVALID_REQUEST. Partitions never

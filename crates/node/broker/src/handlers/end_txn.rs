@@ -1,9 +1,9 @@
 //! EndTxn (key 26), versions 0–5: commits or aborts a transaction.
 //!
-//! The answer comes once the decision is committed. The markers follow, and until they are written, the next
+//! The response comes once the decision is committed. The markers follow, and until they are written, the next
 //! transaction gets CONCURRENT_TRANSACTIONS.
 //!
-//! - v5: each transaction has its own epoch. The answer has the epoch for the next one, and a new producer id if the
+//! - v5: each transaction has its own epoch. The response has the epoch for the next one, and a new producer id if the
 //!   epochs have run out (KIP-890).
 //! - A producer that was replaced gets INVALID_PRODUCER_EPOCH in v0–1, and PRODUCER_FENCED later.
 

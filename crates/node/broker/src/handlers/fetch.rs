@@ -1,18 +1,18 @@
 //! Fetch (key 1), versions 4–18: consumers and followers read record batches from an offset on.
 //!
-//! - An answer is a header and ranges of files: records go from the page cache to the socket.
-//! - All limits are soft: the first batch in the answer comes whole, however large, so that no reader gets stuck
+//! - A response is a header and ranges of files: records go from the page cache to the socket.
+//! - All limits are soft: the first batch in the response comes whole, however large, so that no reader gets stuck
 //!   (KIP-74). Later batches may be cut off at a limit, and clients cope with that.
-//! - The answer waits until `min_bytes` are there, at most for `max_wait_ms`. It does not wait if the size limits or
+//! - The response waits until `min_bytes` are there, at most for `max_wait_ms`. It does not wait if the size limits or
 //!   the end of an old segment keep it smaller anyway. An offset out of range ends the wait at once. A partition that
 //!   does not exist ends it only if there is nothing else to wait for.
-//! - While a copy in the remote store is being opened, the answer waits for `remote.fetch.max.wait.ms`, whatever the
+//! - While a copy in the remote store is being opened, the response waits for `remote.fetch.max.wait.ms`, whatever the
 //!   client asked for.
 //! - Up to v5, KAFKA_STORAGE_ERROR becomes NOT_LEADER_OR_FOLLOWER, which those clients know and retry.
 //! - Sessions (v7+, KIP-227): see [`replication::fetch_session`]. If a client names a partition twice, the last one
 //!   counts.
 //! - v9: a leader epoch other than the current one is error 74 or 75 (KIP-320). v12: if the last fetched epoch ends
-//!   below the requested offset, the answer has the diverging epoch (KIP-595).
+//!   below the requested offset, the response has the diverging epoch (KIP-595).
 //! - v13: topics by id (KIP-516).
 //! - v15, v17 and v18 concern only followers. A follower reads up to the end of the log, and has all records below the
 //!   offset that it asks for. The leader notes that offset once for each request, before the request waits.
@@ -26,7 +26,7 @@
 //! - At a hole, a consumer waits for the repair, and gets KAFKA_STORAGE_ERROR if that is stuck.
 //! - Milena's own tagged field marks the fetch of another replica's repair. It needs CLUSTER_ACTION instead of READ,
 //!   counts for no quota, and reads to the end of the log.
-//! - `read_committed` ends at the last stable offset. The answer includes aborted records below it, and a list of
+//! - `read_committed` ends at the last stable offset. The response includes aborted records below it, and a list of
 //!   aborted transactions by which the reader drops them.
 
 use std::{cell::RefCell, sync::Arc};

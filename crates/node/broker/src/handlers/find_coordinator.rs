@@ -1,8 +1,9 @@
 //! FindCoordinator (key 10), versions 0–6: which broker coordinates a group or a transactional id.
 //!
-//! The coordinator is the leader of the id's partition in `__consumer_offsets` or `__transaction_state`. The answer has
-//! its address on the listener that the request came in on. The first request creates the topic. While the partition
-//! has no leader, or a fenced one, the answer is COORDINATOR_NOT_AVAILABLE. Any id will do, even an empty one.
+//! The coordinator is the leader of the id's partition in `__consumer_offsets` or `__transaction_state`. The response
+//! has its address on the listener that the request came in on. The first request creates the topic. While the
+//! partition has no leader, or a fenced one, the response is COORDINATOR_NOT_AVAILABLE. Any id will do, even an empty
+//! one.
 //!
 //! - v1 adds the type of the key, v4 several keys in one request.
 //! - Before v4, a success has the error message "NONE", as in Apache Kafka.

@@ -24,7 +24,7 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// An answer without a producer.
+/// A response without a producer.
 pub(super) fn refused(error_code: ErrorCode) -> InitProducerIdResponse {
     InitProducerIdResponse { error_code, producer_epoch: ProducerEpoch::NONE, ..InitProducerIdResponse::default() }
 }

@@ -1,4 +1,4 @@
-//! JoinGroup (key 11), versions 0–9: a member enters a classic group or its next generation; the answer waits for the
+//! JoinGroup (key 11), versions 0–9: a member enters a classic group or its next generation; the response waits for the
 //! others.
 //!
 //! The rules are the coordinator's: [`coordinator::group`].

@@ -1,8 +1,8 @@
 //! ListGroups (key 16), versions 0–5: the groups that this broker coordinates; v4 filters by state, v5 by type.
 //!
 //! Groups whose partition is out of use here have no coordinator and are left out. While one of the partitions is being
-//! loaded, the answer is COORDINATOR_LOAD_IN_PROGRESS and nothing else, because clients could not see that a list lacks
-//! groups.
+//! loaded, the response is COORDINATOR_LOAD_IN_PROGRESS and nothing else, because clients could not see that a list
+//! lacks groups.
 
 use coordinator::group::{Body, Response};
 use coordinator_runtime::Gather;

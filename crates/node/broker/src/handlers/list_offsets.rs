@@ -3,7 +3,7 @@
 //! A timestamp finds the first record that is not older, even inside a batch. If there is none, the offset is -1,
 //! without an error. Negative timestamps have special meanings:
 //!
-//! | timestamp | since | meaning | answer's timestamp |
+//! | timestamp | since | meaning | response's timestamp |
 //! |---|---|---|---|
 //! | -1 | | one past the last committed record; with `read_committed` the last stable offset | -1 |
 //! | -2 | | the start of the log | -1 |
@@ -12,23 +12,23 @@
 //! | -5 | v9 | the last offset that was copied to the remote store; -1 if there is none | -1 |
 //! | -6 | v11 | the first offset that will be copied there; -1 if there is none | -1 |
 //!
-//! From v4 on, the answer has a leader epoch (KIP-320): the current one for timestamp -1, otherwise that of the record.
-//! A new leader that does not know yet how much is committed answers OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE
-//! before v5 (KIP-207).
+//! From v4 on, the response has a leader epoch (KIP-320): the current one for timestamp -1, otherwise that of the
+//! record. A new leader that does not know yet how much is committed returns OFFSET_NOT_AVAILABLE, or
+//! LEADER_NOT_AVAILABLE before v5 (KIP-207).
 //!
 //! Followers get the end of the log, committed or not, so they never have to wait for the high watermark.
 //!
 //! A debugging client (replica id -2) gets the start and end of this broker's own log, committed or not, even if
 //! another broker leads. For timestamp -1, the leader epoch is then that of the last record, or -1 if there is none.
-//! Controllers compare logs by it, and go on without a replica that answers KAFKA_STORAGE_ERROR. So a log that cannot
-//! be opened yet answers REPLICA_NOT_AVAILABLE. Without an epoch, so does a leader that waits for its copies in the
+//! Controllers compare logs by it, and go on without a replica that returns KAFKA_STORAGE_ERROR. So a log that cannot
+//! be opened yet returns REPLICA_NOT_AVAILABLE. Without an epoch, so does a leader that waits for its copies in the
 //! remote store.
 //!
-//! A search by time or for the largest timestamp may have to open copies in the remote store. Then the answer waits, at
-//! most for the request's timeout, and partitions that are not done get REQUEST_TIMED_OUT.
+//! A search by time or for the largest timestamp may have to open copies in the remote store. Then the response waits,
+//! at most for the request's timeout, and partitions that are not done get REQUEST_TIMED_OUT.
 //!
 //! A negative timestamp that the version or the table lacks is UNSUPPORTED_VERSION for the partition. A partition that
-//! is named twice gets one answer, INVALID_REQUEST.
+//! is named twice gets one result, INVALID_REQUEST.
 
 use std::{
     sync::Arc,
@@ -100,7 +100,7 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
     partitions.any(|partition| partition.error_code == ErrorCode::REQUEST_TIMED_OUT)
 }
 
-/// What the answer depends on besides the request.
+/// What the response depends on besides the request.
 struct Search {
     lock_timeout: LockTimeout,
     replicas: Arc<ReplicaManager>,
@@ -184,7 +184,7 @@ impl Search {
         topic.partitions.iter().filter_map(response).collect()
     }
 
-    /// Answers for one partition. `waiter` gets its news from now on.
+    /// Looks up one partition. `waiter` learns of its changes from now on.
     fn partition(
         &self,
         topic: &TopicKey,

@@ -1,7 +1,7 @@
 //! ListTransactions (key 66), versions 0–2: the transactional ids that this broker coordinates (KIP-664); v1 filters by
 //! the age of the transaction, v2 by a pattern in the language of RE2.
 //!
-//! The answer repeats state filters that do not exist. While one of the partitions is being loaded, the answer is
+//! The response repeats state filters that do not exist. While one of the partitions is being loaded, the response is
 //! COORDINATOR_LOAD_IN_PROGRESS and nothing else, as in ListGroups.
 
 use std::cell::{Cell, RefCell};

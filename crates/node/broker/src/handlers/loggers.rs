@@ -1,5 +1,5 @@
 //! The resource type BROKER_LOGGER of DescribeConfigs and IncrementalAlterConfigs. Levels are no metadata, so the node
-//! that is asked answers by itself, and only for its own id.
+//! that receives the request handles it itself, and only for its own id.
 
 use metadata::{
     authorizer::{Operation, Resource},

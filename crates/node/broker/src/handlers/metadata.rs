@@ -3,15 +3,15 @@
 //! - A null list asks for all topics, an empty one for none. v0 has no null, so an empty list asks for all. From v10
 //!   on, requests can name topics by id; if name and id disagree, the id wins (v12). An unknown name is error 3, an
 //!   unknown id 100, an illegal name 17.
-//! - A topic that is named twice is answered once.
+//! - A topic that is named twice is listed once.
 //! - Brokers are listed with the address that they advertise for the listener that the request came in on. Brokers
 //!   without that listener are left out. A partition whose leader lacks it is LISTENER_NOT_FOUND (v6+;
 //!   LEADER_NOT_AVAILABLE before).
 //! - v0 lists only replicas that are up, with REPLICA_NOT_AVAILABLE if some are missing.
-//! - The controller in the answer is a broker, since all brokers forward controller requests. It is this one, or
+//! - The controller in the response is a broker, since all brokers forward controller requests. It is this one, or
 //!   another while this one is fenced.
 //! - Topics are created automatically if the request (v4+; always before) and `auto.create.topics.enable` allow it. The
-//!   answer then waits for the topic, a second at most, because some clients do not ask again. This never happens for
+//!   response then waits for the topic, a second at most, because some clients do not ask again. This never happens for
 //!   "all topics", nor for a name that is illegal, differs from another only in `.` and `_`, or is included in a
 //!   mirror that has not been stopped.
 //! - Authorized operations: of the cluster in v8–v10, of topics from v8 on.
@@ -42,7 +42,7 @@ use server_common::{
 
 use crate::node::Node;
 
-/// How long an answer waits for new topics.
+/// How long a response waits for new topics.
 const NEW_TOPICS_MS: u64 = 1000;
 
 pub(crate) fn handle(
@@ -140,7 +140,7 @@ pub(crate) fn handle(
     Reply::later(Held { creation, deadline, metadata_cache, listener, version, with_operations, permissions, response })
 }
 
-/// An answer that waits for topics which are being made.
+/// A response that waits for topics which are being made.
 struct Held {
     creation: PendingResult<()>,
     deadline: Monotonic,
@@ -149,7 +149,7 @@ struct Held {
     version: i16,
     with_operations: bool,
     permissions: Option<Permissions>,
-    /// The answer without them.
+    /// The response without them.
     response: MetadataResponse<'static>,
 }
 

@@ -1,7 +1,7 @@
 //! OffsetFetch (key 9), versions 1–10: reads committed offsets.
 //!
 //! Before v8, a request names one group, from v8 on several; v10 names topics by id. The coordinator knows only the
-//! later form, so earlier requests are converted to it, and the answers back. From v2 on, a null list asks for all
+//! later form, so earlier requests are converted to it, and the responses back. From v2 on, a null list asks for all
 //! topics; v1 has no null. The error of a group is next to the group from v8 on, in the response itself in v2–v7, and
 //! next to every partition in v1.
 

@@ -1,7 +1,7 @@
 //! OffsetForLeaderEpoch (key 23), versions 2–4: where a leader epoch ends in a log (KIP-101, KIP-320).
 //!
-//! The answer has the largest epoch that is not above the requested one, and the offset at which the next epoch begins.
-//! If the requested epoch has not begun, both are -1, without an error.
+//! The response has the largest epoch that is not above the requested one, and the offset at which the next epoch
+//! begins. If the requested epoch has not begun, both are -1, without an error.
 
 use protocol::{
     ErrorCode,

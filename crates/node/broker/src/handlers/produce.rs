@@ -7,14 +7,14 @@
 //!
 //! - Each partition has its own result: if one is refused, the others are still written. If a partition is named twice,
 //!   only its last batch is written.
-//! - acks: 0 gets no answer, but an error closes the connection, so that the client learns of it. 1 is answered once
-//!   the batch is in the page cache, or on the disk if `flush.messages` asks for that. -1 is answered once the batch is
-//!   committed. Anything else is INVALID_REQUIRED_ACKS.
+//! - acks: 0 gets no response, but an error closes the connection, so that the client learns of it. 1 gets a response
+//!   once the batch is in the page cache, or on the disk if `flush.messages` asks for that. -1 gets a response once the
+//!   batch is committed. Anything else is INVALID_REQUIRED_ACKS.
 //! - If a batch with acks=-1 is not committed within `timeout_ms`, it gets REQUEST_TIMED_OUT with its base offset: it
 //!   is in the log, and may yet be committed.
 //! - A retry of one of a producer's last five batches gets the offset of the first success, and the batch's own
 //!   timestamp instead of the append time.
-//! - When a disk is getting full, producers are slowed down as by a quota: the answer names a throttle time of up to a
+//! - When a disk is getting full, producers are slowed down as by a quota: the response has a throttle time of up to a
 //!   second, and the connection's next request waits that long. When it is full, batches get KAFKA_STORAGE_ERROR, which
 //!   clients retry (`milena.disk.reserve.bytes`).
 //! - If requests that wait for a stalled disk have used up the request memory, further batches for that disk get
@@ -23,8 +23,8 @@
 //! - Clients may not write to internal topics: INVALID_TOPIC_EXCEPTION, except for the client `__admin_client`.
 //! - With fewer replicas in sync than `min.insync.replicas`, acks=-1 is NOT_ENOUGH_REPLICAS. If they become too few
 //!   while a batch waits, nothing is committed until enough return, and the batch may get REQUEST_TIMED_OUT. Apache
-//!   Kafka sends NOT_ENOUGH_REPLICAS_AFTER_APPEND only if they leave between the commit and its answer; here that is a
-//!   success.
+//!   Kafka sends NOT_ENOUGH_REPLICAS_AFTER_APPEND only if they leave between the commit and its response; here that is
+//!   a success.
 //! - v7: zstd; before it UNSUPPORTED_COMPRESSION_TYPE. v8: errors per record. v13: topics by id.
 //! - v10 (KIP-951): NOT_LEADER_OR_FOLLOWER comes with the current leader and its address.
 //!
@@ -239,11 +239,11 @@ impl ProduceError {
     }
 }
 
-/// An answer that is being made.
+/// A response that is being built.
 #[derive(Default)]
 struct ResponseBuilder {
     response: ProduceResponse<'static>,
-    /// The partitions that wait for a commit, each with the ticket for it.
+    /// The partitions that wait for a commit, each with its pending result.
     pending_commits: Vec<(ResponseIndex, PendingResult<Result<(), ErrorCode>>)>,
     acks: i16,
     /// How long the producer should rest, because a disk is getting full.
@@ -416,10 +416,10 @@ fn add_current_leaders(
     });
 }
 
-/// A partition's place in the answer: the index of its topic, and its own index there.
+/// A partition's place in the response: the index of its topic, and its own index there.
 type ResponseIndex = (usize, usize);
 
-/// A Produce that cannot be answered yet.
+/// A Produce request that cannot complete yet.
 struct DelayedProduce {
     builder: ResponseBuilder,
     /// Batches that are not written yet, because they wait for a read of `_schemas`, and how that has ended.

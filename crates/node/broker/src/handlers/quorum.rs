@@ -38,18 +38,18 @@ macro_rules! handlers {
 }
 
 handlers! {
-    /// Answers Vote.
+    /// Handles Vote.
     vote: VoteRequest => VoteResponse, read_vote, |via, response| via.vote(&response);
-    /// Answers BeginQuorumEpoch.
+    /// Handles BeginQuorumEpoch.
     begin_quorum_epoch: BeginQuorumEpochRequest => BeginQuorumEpochResponse,
         read_begin_quorum_epoch, |via, response| via.begin_quorum_epoch(&response);
-    /// Answers EndQuorumEpoch.
+    /// Handles EndQuorumEpoch.
     end_quorum_epoch: EndQuorumEpochRequest => EndQuorumEpochResponse,
         read_end_quorum_epoch, |via, response| via.end_quorum_epoch(&response);
-    /// Answers FetchSnapshot.
+    /// Handles FetchSnapshot.
     fetch_snapshot: FetchSnapshotRequest => FetchSnapshotResponse,
         read_fetch_snapshot, |via, response| via.fetch_snapshot(response);
-    /// Answers UpdateRaftVoter.
+    /// Handles UpdateRaftVoter.
     update_voter: UpdateRaftVoterRequest => UpdateRaftVoterResponse,
         read_update_voter, |via, response| via.update_voter(&response);
 }
@@ -62,7 +62,7 @@ pub(crate) fn postpone_vote(node: &Node, peer: &Peer, version: i16) -> VoteRespo
     RequestOrigin { version, listener: peer.listener.to_string() }.vote(&response)
 }
 
-/// Answers Fetch of the metadata log. The records are sent from the file, because many replicas may wait for the same
+/// Handles a Fetch of the metadata log. The records are sent from the file, because many replicas may wait for the same
 /// ones.
 pub(crate) fn fetch(
     node: &Node,

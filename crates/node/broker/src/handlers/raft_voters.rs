@@ -2,10 +2,10 @@
 //! quorum (KIP-853).
 //!
 //! - A new voter has to follow the metadata log already, its controller has to be registered, and the leader has to
-//!   reach it at the given address. Otherwise the answer is REQUEST_TIMED_OUT, as for everything that only needs more
+//!   reach it at the given address. Otherwise the response is REQUEST_TIMED_OUT, as for everything that only needs more
 //!   time, and the caller asks again.
-//! - A voter is removed only if a majority of the others fetches. Otherwise the answer is REQUEST_TIMED_OUT, too.
-//! - Only one change can be under way. The answer comes once it is committed, unless `ack_when_committed` is false.
+//! - A voter is removed only if a majority of the others fetches. Otherwise the response is REQUEST_TIMED_OUT, too.
+//! - Only one change can be under way. The response comes once it is committed, unless `ack_when_committed` is false.
 //!
 //! The rules are raft's: [`raft::VoterChangeError`].
 

@@ -1,5 +1,5 @@
 //! SaslHandshake (key 17), versions 0–1, and SaslAuthenticate (key 36), versions 0–2. Listeners cannot authenticate
-//! clients yet, so both are answered with ILLEGAL_SASL_STATE, as Apache Kafka does on PLAINTEXT.
+//! clients yet, so both fail with ILLEGAL_SASL_STATE, as Apache Kafka does on PLAINTEXT.
 
 use protocol::{
     ErrorCode,

@@ -1,7 +1,7 @@
 //! ShareAcknowledge (key 79), versions 1–2: a member of a share group acknowledges records that it has acquired.
 //!
-//! The answer comes once the acknowledgements are stored. Those of one partition succeed or fail together. v2 can also
-//! renew locks.
+//! The response comes once the acknowledgements are stored. Those of one partition succeed or fail together. v2 can
+//! also renew locks.
 //!
 //! Source: Kafka `KafkaApis.handleShareAcknowledgeRequest`, `validateAcknowledgementBatches`.
 

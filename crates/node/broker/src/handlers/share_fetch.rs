@@ -1,6 +1,6 @@
 //! ShareFetch (key 78), versions 1–2: a member of a share group acquires records, and acknowledges earlier ones.
 //!
-//! The answer has records of as many partitions as fit, and says which of their offsets the member has acquired. It
+//! The response has records of as many partitions as fit, and says which of their offsets the member has acquired. It
 //! comes when there are `min_bytes`, or after `max_wait_ms`, but not before the acknowledgements are stored. A
 //! [session](replication::share_session) remembers the partitions.
 //!
@@ -97,7 +97,7 @@ pub(crate) fn handle(
     };
     let partitions = match wanted {
         Ok(partitions) => partitions,
-        // Clients retry this at once, so the answer is delayed.
+        // Clients retry this at once, so the response is delayed.
         Err(error @ SessionError::LimitReached) => return Reply::later(Refused { error: error.code(), deadline }),
         Err(error) => return failed(error.code(), Some(error.code().message())).into(),
     };
@@ -194,7 +194,7 @@ struct Fetching {
     epoch: i32,
     partitions: Vec<Key>,
     acknowledged: Acknowledged,
-    /// The results, once they are enough to answer.
+    /// The results, once they are enough for a response.
     found: Option<Vec<(Key, Found)>>,
     /// Registered with every partition. The partitions hold it weakly, so it has to stay here.
     waiter: Option<Arc<FetchWaiter>>,

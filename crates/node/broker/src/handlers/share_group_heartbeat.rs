@@ -1,6 +1,6 @@
 //! ShareGroupHeartbeat (key 76), version 1: joins a share group, stays in it, or leaves it.
 //!
-//! With `share.version` 0 there are no share groups, and the answer is UNSUPPORTED_VERSION.
+//! With `share.version` 0 there are no share groups, and the response is UNSUPPORTED_VERSION.
 
 use coordinator::group::Body;
 use protocol::{

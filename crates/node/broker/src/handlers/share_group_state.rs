@@ -23,7 +23,7 @@ use server_common::{Reply, RequestContext};
 
 use crate::node::Node;
 
-/// Asks the coordinators of share partitions. `answer` gets their responses by topic.
+/// Asks the coordinators of share partitions. `combine` gets their responses by topic.
 fn ask<R: Send + 'static>(
     node: &Node,
     group: &Str<'_>,

@@ -1,6 +1,6 @@
 //! GetTelemetrySubscriptions (key 71) and PushTelemetry (key 72), version 0: the metrics of clients (KIP-714).
 //!
-//! Both are always answered, and advertised if the node serves metrics. Nobody waits for a subscription, because a Java
+//! Both are always served, and advertised if the node serves metrics. Nobody waits for a subscription, because a Java
 //! client that once found them missing never asks again. The broker asks for totals, so it adds nothing up.
 
 use metadata::config::BrokerLayers;

@@ -5,7 +5,7 @@
 //! this broker asks; before that, clients send AddOffsetsToTxn. The checks of the offsets themselves are in
 //! [`coordinator::group`].
 //!
-//! While the transaction's coordinator cannot be asked, the answer is COORDINATOR_LOAD_IN_PROGRESS, so that clients
+//! While the transaction's coordinator cannot be asked, the response is COORDINATOR_LOAD_IN_PROGRESS, so that clients
 //! retry without looking for another coordinator. v0–1 lack that error, and get COORDINATOR_NOT_AVAILABLE.
 //!
 //! Source: Kafka `GroupCoordinatorService.commitTransactionalOffsets`, `KafkaApis.handleTxnOffsetCommitRequest`.
@@ -101,7 +101,7 @@ fn begin(
         known.is_some_and(|known| topic.partitions.iter().any(|p| known.partitions.contains_key(&p.partition_index)))
     };
     if request.group_id.is_empty() || !request.topics.iter().any(is_known) {
-        // Nothing will be written. The group's coordinator answers with the reason.
+        // Nothing will be written. The group's coordinator reports the reason.
         return Ok(Begun::Verified(None));
     }
     let found = node.replicas.topics.find(&TopicKey::Name(CONSUMER_OFFSETS.into()), index);
@@ -135,7 +135,7 @@ fn begin(
     }))
 }
 
-/// The error for a client that may not commit, because a coordinator answered `code`.
+/// The error for a client that may not commit, because a coordinator returned `code`.
 fn told(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::NETWORK_EXCEPTION if version >= LOADING_SINCE => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
@@ -185,7 +185,7 @@ struct Parking {
 
 impl Parking {
     /// Asks the group's coordinator, or returns the error that prevents it. `None` if the transaction's coordinator has
-    /// not answered yet.
+    /// not responded yet.
     fn go_on(&mut self, version: i16, now: Now, waker: &Waker) -> Option<Result<PendingResult<Response>, ErrorCode>> {
         let verdict = match self.verifying.pending.poll(waker) {
             Poll::Pending if now.mono < self.verifying.deadline => return None,

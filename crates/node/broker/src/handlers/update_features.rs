@@ -100,7 +100,7 @@ enum Stage {
     Deciding(Box<dyn DelayedOperation<Output = Response> + Send>),
     /// The other levels are set.
     Decided(Response),
-    /// These voters have yet to answer at the addresses that they advertise.
+    /// These voters have yet to respond at the addresses that they advertise.
     Greeting(Response, Vec<VoterProbe>),
     /// The log is being given the voters, which raises `kraft.version`.
     Upgrading(Response, PendingResult<Result<(), VoterChangeError>>, PendingChanges),

@@ -146,7 +146,7 @@ fn write(
 /// Markers that are in their logs, but not committed yet.
 struct Waiting {
     response: WriteTxnMarkersResponse<'static>,
-    /// The partitions that wait, by their place in the answer: the indexes of producer, topic and partition.
+    /// The partitions that wait, by their place in the response: the indexes of producer, topic and partition.
     waits: Vec<((usize, usize, usize), MarkerResult)>,
     /// For the log, if an operator has asked for the markers.
     under_way: Option<PendingChanges>,

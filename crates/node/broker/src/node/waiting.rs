@@ -15,7 +15,7 @@ fn nodes(ids: &[BrokerId]) -> String {
 }
 
 impl Node {
-    /// What this node still needs before it [is up](Self::is_up), with each controller's last answer.
+    /// What this node still needs before it [is up](Self::is_up), with each controller's last response.
     #[must_use]
     pub fn still_missing(&self) -> String {
         let advice = self.super_users_advice();

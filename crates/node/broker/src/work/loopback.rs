@@ -18,7 +18,7 @@ use server_common::{
 use super::{Step, ThrottleFn, Worker};
 use crate::{dispatch, node::Node};
 
-/// Handles a request of this node to itself. `None` if it is answered.
+/// Handles a request of this node to itself. `None` if it is complete.
 fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now) -> Option<LoopbackRequest> {
     let correlation_id = outgoing.correlation_id;
     let result =

@@ -1,5 +1,5 @@
 //! The worker `metadata` acts on what [Raft](super::raft) has committed: it publishes the new image, applies the
-//! change to the replicas and then to the coordinators, and answers the requests that waited for it. It also runs the
+//! change to the replicas and then to the coordinators, and completes the requests that waited for it. It also runs the
 //! controller's timers and the broker's requests to the controller. Any of this may take long.
 //!
 //! Source: Kafka `BrokerMetadataPublisher`.
@@ -76,7 +76,7 @@ impl Node {
         self.follow_quorum(now);
     }
 
-    /// Acts on news from the quorum: commits, and leadership gained or lost.
+    /// Handles the quorum's events: commits, and leadership gained or lost.
     pub(super) fn follow_quorum(&self, now: Now) {
         for event in self.quorum.take_events() {
             let followed = match event {

@@ -1,6 +1,6 @@
 //! How a node leaves a cluster that continues without it.
 //!
-//! 1. The controller moves this broker's leaderships to other brokers. Clients still get answers, and learn the new
+//! 1. The controller moves this broker's leaderships to other brokers. Clients still get responses, and learn the new
 //!    leaders.
 //! 2. Once the other brokers have applied that, this broker may stop.
 //! 3. If this node leads the metadata quorum, it resigns and tells the other voters, so that they hold an election at
@@ -25,15 +25,15 @@ use crate::node::{CloseError, Leaving, Node};
 
 const LOG_TARGET: &str = "milena_broker::work::leaving";
 
-/// How long a node waits for a controller while no other replica of the metadata log answers either. Without a majority
-/// there may never be a controller.
+/// How long a node waits for a controller while no other replica of the metadata log responds either. Without a
+/// majority there may never be a controller.
 const ALONE_MS: u64 = 3000;
 
-/// The same limit while other replicas answer. They will elect a controller, but Apache Kafka's voters take seconds for
-/// that. If the node left without one, its partitions would have no leader until its session ends.
+/// The same limit while other replicas respond. They will elect a controller, but Apache Kafka's voters take seconds
+/// for that. If the node left without one, its partitions would have no leader until its session ends.
 const WITHOUT_CONTROLLER_MS: u64 = 30_000;
 
-/// How long a node waits for a controller that answers, but does not let it go. Apache Kafka has the same limit.
+/// How long a node waits for a controller that responds, but does not let it go. Apache Kafka has the same limit.
 const LIMIT_MS: u64 = 5 * 60_000;
 
 /// How long a former leader of the quorum waits until the other voters know that it has resigned.
@@ -43,8 +43,8 @@ const FAREWELL_MS: u64 = 500;
 ///
 /// # Arguments
 /// - `since`: when the node first asked.
-/// - `responded_at`: when the controller last answered.
-/// - `heard_at`: when another replica of the metadata log last answered.
+/// - `responded_at`: when the controller last responded.
+/// - `heard_at`: when another replica of the metadata log last responded.
 fn gives_up(since: Monotonic, responded_at: Monotonic, heard_at: Monotonic, now: Monotonic) -> Option<&'static str> {
     let is_over = |since: Monotonic, limit_ms| since.plus_ms(limit_ms) <= now;
     let last = since.max(responded_at);

@@ -31,7 +31,7 @@ use crate::runtime::CoordinatorRuntime;
 
 const LOG_TARGET: &str = "milena_broker::shares::persister";
 
-/// When to give up and answer the caller with an error.
+/// When to give up and return an error to the caller.
 const RETRY_TIMEOUT_MS: u64 = 30_000;
 
 /// How long one attempt may take.
@@ -55,7 +55,7 @@ enum RequestState {
     Other(PendingResponse),
 }
 
-/// A request to a share coordinator, until it is answered.
+/// A request to a share coordinator, until its response arrives.
 pub(super) struct StateRequest {
     key: SharePartitionKey,
     body: Body,

@@ -116,7 +116,7 @@ impl LeaderSharePartition {
         }
     }
 
-    /// Closes the share partition, and answers everyone who waits with `error`.
+    /// Closes the share partition, and fails all waiting requests with `error`.
     pub(super) fn close(&self, error: ErrorCode) {
         let mut inner = self.inner.lock();
         if !matches!(inner.stage, Stage::Closed(_)) {
@@ -223,7 +223,7 @@ impl LeaderSharePartition {
     /// Acknowledges records for a member.
     ///
     /// # Returns
-    /// A ticket that is answered once the acknowledgement is stored. `None` if there is nothing to store.
+    /// A result that is ready once the acknowledgement is stored. `None` if there is nothing to store.
     ///
     /// # Errors
     /// The whole acknowledgement is void.

@@ -3,19 +3,19 @@
 //! ```text
 //! the connection with its last heartbeat ends ─┐
 //!                                              ├─▶ ask it ── refused ── 20 ms ──▶ ask again ── refused ──▶ others lead
-//! this controller becomes active ──────────────┘      any answer ──▶ it is alive     silence ──▶ its session decides
+//! this controller becomes active ──────────────┘      any response ──▶ it is alive   silence ──▶ its session decides
 //! ```
 //!
 //! Apache Kafka's controllers wait for the end of the session, nine seconds. A refused connection alone proves little:
 //! a broker of Apache Kafka is unfenced before it opens its port, and a firewall may refuse connections to a live
 //! broker. So every controller, active or not, asks each broker once after it was unfenced, and believes a refusal only
-//! if that broker has answered before.
+//! if that broker has responded before.
 //!
 //! A process that registers with the id and a log directory of another broker is usually its successor on the same
 //! machine, after a `kill -9`: a broker opens its port once it is unfenced, so the address refuses connections. But the
 //! directory may be a copy, with the original still at work. So the controller asks the registered broker, and accepts
-//! the new one at once only if no process answers there. Otherwise it waits for the end of the session, as Apache Kafka
-//! does.
+//! the new one at once only if no process responds there. Otherwise it waits for the end of the session, as Apache
+//! Kafka does.
 //!
 //! A false alarm loses no records: the broker is not fenced, and loses leadership only where another replica is in
 //! sync. After a false alarm, the broker is left alone until it registers again.
@@ -34,7 +34,7 @@ use server_common::{Destination, MetadataCache, NoResponse, Outbox, Purpose, Req
 
 use super::QuorumController;
 
-/// How long a broker may take to answer.
+/// How long a broker may take to respond.
 const RESPONSE_TIMEOUT_MS: u64 = 1000;
 
 /// The pause between two questions to a broker that may be dead.
@@ -43,7 +43,7 @@ const AGAIN_MS: u64 = 20;
 /// How many refusals in a row count as proof.
 const REFUSALS: u8 = 2;
 
-/// How long to ask a broker that neither answers nor refuses. After that, its session decides.
+/// How long to ask a broker that neither responds nor refuses connections. After that, its session decides.
 const SUSPICION_MS: u64 = 1000;
 
 /// The delay between probes of a broker that has never responded.
@@ -70,7 +70,7 @@ struct Known {
     /// Its registration, and where it listens.
     epoch: i64,
     address: (String, u16),
-    /// Whether that address has answered this process.
+    /// Whether that address has responded to this process.
     has_responded: bool,
     opinion: Opinion,
     probe: RequestSlot,
@@ -91,7 +91,8 @@ impl Known {
         }
     }
 
-    /// Suspects the broker, because another process wants its place. Refusals then count even if it has never answered.
+    /// Suspects the broker, because another process wants its place. Refusals then count even if it has never
+    /// responded.
     fn claim(&mut self, now: Monotonic) {
         self.is_claimed = true;
         if self.opinion == Opinion::Lives {
@@ -100,7 +101,7 @@ impl Known {
         }
     }
 
-    /// Whether the broker has answered, and is not suspected.
+    /// Whether the broker has responded, and is not suspected.
     fn is_well(&self) -> bool {
         self.has_responded && self.opinion == Opinion::Lives
     }
@@ -219,7 +220,7 @@ impl FailureDetector {
         known.is_in_question()
     }
 
-    /// When the next question or the deadline of an answer is due.
+    /// When the next probe is due, or one in flight times out.
     pub fn due(&self) -> Option<Monotonic> {
         self.state.lock().brokers.values().filter_map(|known| known.probe.next_deadline(known.is_in_question())).min()
     }
@@ -267,7 +268,7 @@ impl QuorumController {
                 let destination = Destination::Broker { id, purpose: Purpose::Liveness };
                 let mut asked = outbox.send(destination, question, now.mono.plus_ms(RESPONSE_TIMEOUT_MS));
                 known.probe.back_off_until(now.mono.plus_ms(AGAIN_MS));
-                // Poll once, so that the answer wakes the caller.
+                // Poll once, so that the response wakes the caller.
                 if asked.poll(now.mono, &waker).is_pending() {
                     known.probe.send(asked, ());
                 }
@@ -315,12 +316,12 @@ mod tests {
         Monotonic::default().plus_ms(ms)
     }
 
-    /// A broker that answered after it was unfenced, or not.
+    /// A broker that responded after it was unfenced, or not.
     fn known(has_responded: bool) -> Known {
         Known { has_responded, ..Known::new(1, ("b2".to_owned(), 9092)) }
     }
 
-    /// What the controller thinks of a suspected broker after these answers.
+    /// What the controller thinks of a suspected broker after these responses.
     fn after(mut known: Known, responses: &[Result<(), NoResponse>]) -> Opinion {
         known.suspect(at(0));
         for (response, ms) in responses.iter().zip((0..).step_by(600)) {

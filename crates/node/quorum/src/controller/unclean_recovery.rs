@@ -1,6 +1,6 @@
 //! Asks brokers where their logs end, for partitions whose in-sync replicas have all stopped uncleanly.
 //!
-//! It sends ListOffsets as a debugging client (replica id -2). Any broker answers that, even one of Apache Kafka, and
+//! It sends ListOffsets as a debugging client (replica id -2). Any broker serves that, even one of Apache Kafka, and
 //! without leading the partition. The decisions are in `metadata::controller::unclean_recovery`.
 
 use std::{sync::Arc, task::Waker};
@@ -26,7 +26,7 @@ const LOGS_MAX: usize = 200;
 /// How long a broker may take to open them.
 const RESPONSE_TIMEOUT_MS: u64 = 60_000;
 
-/// The pause before the next question to a broker that did not answer, or not for all partitions.
+/// The backoff for a broker that did not respond, or did not report all partitions.
 const RETRY_MS: u64 = 500;
 
 /// The replica id of a debugging client.
@@ -47,7 +47,7 @@ struct Inquiry {
     after: Option<PartitionKey>,
     /// Whether the broker was asked for all partitions.
     is_done: bool,
-    /// Whether it has left some of them unanswered since the first page.
+    /// Whether it has failed to report some of them since the first page.
     is_incomplete: bool,
 }
 
@@ -57,7 +57,7 @@ impl Inquiry {
         Self { slot, after: None, is_done: false, is_incomplete: false }
     }
 
-    /// After the last page, plans another round if an earlier one was not answered.
+    /// After the last page, plans another round if an earlier one was incomplete.
     fn end_page(&mut self, now: Monotonic) {
         if self.is_done && self.is_incomplete {
             self.slot.back_off(now);

@@ -1,7 +1,7 @@
 //! Where this node reaches a voter.
 //!
 //! With `kraft.version` 1, the metadata log has the addresses of the voters, and only a leader can change them. If a
-//! majority of them is outdated, no leader could ever be elected. So if a voter does not answer, and
+//! majority of them is outdated, no leader could ever be elected. So if a voter does not respond, and
 //! `controller.quorum.voters` has another address for it, the node tries the two in turn.
 
 use parking_lot::Mutex;
@@ -27,7 +27,7 @@ impl Fallback {
         self.in_use.lock().contains(&id)
     }
 
-    /// Notes that a voter has not answered, or another node has. `was_in_use`: whether the request went to the
+    /// Notes that a voter has not responded, or another node has. `was_in_use`: whether the request went to the
     /// configured address.
     pub(super) fn note_missed(&self, id: BrokerId, was_in_use: bool) {
         let mut in_use = self.in_use.lock();
@@ -35,7 +35,7 @@ impl Fallback {
     }
 
     /// The configured address of a voter, if it is to be used now. One that the log gives to another voter never is:
-    /// the answer would count for the wrong node.
+    /// the response would count for the wrong node.
     fn endpoint(&self, id: BrokerId, logged: &VoterSet) -> Option<&Endpoint> {
         let voter = self.configured.iter().find(|voter| voter.key.id == id).filter(|_| self.is_in_use(id))?;
         let is_taken = |endpoint| logged.iter().any(|other| other.key.id != id && other.endpoints.contains(endpoint));

@@ -5,7 +5,7 @@
 //! the others are down. A node with the old log would append the new records to it, and serve a mixture of topics,
 //! users and ACLs.
 //!
-//! So after a start, and after a request without an answer, a node first fetches its own last batch again. In the same
+//! So after a start, and after a request without a response, a node first fetches its own last batch again. In the same
 //! epoch, that must be the same batch. If a snapshot has replaced it on either node, nothing is compared.
 //!
 //! A snapshot from the leader has no batches of the log, but the epochs of brokers rise in the order of their

@@ -20,7 +20,7 @@ pub enum Contact {
     Behind,
     /// It refuses every request, with this error.
     Refuses(ErrorCode),
-    /// It does not answer.
+    /// It does not respond.
     Silent(NoResponse),
 }
 

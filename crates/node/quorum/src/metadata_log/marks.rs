@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::start) |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
-//! | `milena.refused` | this log must not [found a cluster](raft::Effect::ClusterExists), even if no server answers |
+//! | `milena.refused` | this log must not [found a cluster](raft::Effect::ClusterExists), even if no server responds |
 //!
 //! Until the voter has read the whole log, `milena.recovering` is a snapshot with the voters that the formatter wrote,
 //! if any.

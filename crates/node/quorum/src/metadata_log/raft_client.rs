@@ -58,12 +58,12 @@ struct InFlightRequest {
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
     asked: Vec<InFlightRequest>,
-    /// Whether the leader has been asked for this node's last batch since the last request without an answer.
+    /// Whether the leader has been asked for this node's last batch since the last request without a response.
     is_compared: bool,
     /// Whether the log has said that another quorum has this cluster id.
     has_met_other_quorum: bool,
     last_token: u64,
-    /// When another replica last answered, whatever it said.
+    /// When another replica last responded, whatever it said.
     heard_at: Monotonic,
     /// The result of the last request to each node.
     contacts: SortedMap<Destination, Contact>,
@@ -75,7 +75,7 @@ pub(super) struct Exchange {
 }
 
 impl Quorum {
-    /// Takes a request of another replica. The ticket resolves to the response.
+    /// Takes a request of another replica. Returns the pending response.
     pub fn ask(&self, request: Request, now: Now) -> PendingResult<RaftResponse> {
         let mut exchange = self.exchange.lock();
         exchange.last_token += 1;
@@ -108,7 +108,7 @@ impl Quorum {
         pending
     }
 
-    /// When another replica last answered, whatever it said.
+    /// When another replica last responded, whatever it said.
     pub fn heard_at(&self) -> Monotonic {
         self.exchange.lock().heard_at
     }

@@ -40,7 +40,7 @@ pub enum AddVoterError {
     /// The rules forbid it, or do not allow it yet.
     #[error("{0}")]
     Refused(VoterChangeError),
-    /// The node does not answer at the address that it is supposed to listen on.
+    /// The node does not respond at the address that it is supposed to listen on.
     #[error("the voters cannot reach the node: {address} {contact}")]
     Unreachable {
         address: String,
@@ -191,7 +191,7 @@ impl Quorum {
         Ok(VoterProbe { quorum: Arc::clone(self), voter, address, request, asked })
     }
 
-    /// Changes the voters. The ticket resolves once the change is committed, or once this node no longer leads: then it
+    /// Changes the voters. The result is ready once the change is committed, or once this node no longer leads: then it
     /// is unknown whether the change will be committed.
     ///
     /// # Errors
@@ -225,14 +225,14 @@ impl Quorum {
 }
 
 impl Replica {
-    /// Answers the client that waits for a change, if that is below `high_watermark` and thus committed.
+    /// Responds to the client that waits for a change, if that is below `high_watermark` and thus committed.
     pub(super) fn end_change(&mut self, high_watermark: Offset) {
         if let Some(changing) = self.changing.take_if(|changing| changing.end <= high_watermark) {
             changing.promise.complete(Ok(()));
         }
     }
 
-    /// Answers the client that waits for a change, because this node no longer leads.
+    /// Responds to the client that waits for a change, because this node no longer leads.
     pub(super) fn give_up_change(&mut self) {
         if let Some(changing) = self.changing.take() {
             changing.promise.complete(Err(VoterChangeError::NotLeader));

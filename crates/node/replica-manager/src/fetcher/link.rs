@@ -128,7 +128,7 @@ pub(super) struct Link {
     slot: RequestSlot<Request>,
     /// Whether the leader refused the last request as a whole.
     is_refused: bool,
-    /// Whether the leader did not answer the last request.
+    /// Whether the leader did not respond to the last request.
     is_silent: bool,
     /// How many requests for records it has sent.
     pub(super) fetches: u64,
@@ -300,7 +300,7 @@ impl Link {
         }
     }
 
-    /// The end of the sync is news, which ends the pause.
+    /// The end of the sync notifies the link, which ends the pause.
     fn rest_until_synced(&mut self, key: Key, now: Monotonic) {
         self.resting.insert(key, now.plus_ms(SYNC_AGAIN_MS));
         self.session.leave(key);

@@ -78,7 +78,7 @@ pub(super) fn fetch(
     }
 }
 
-/// What the leader answered for a partition.
+/// The leader's response for a partition.
 pub(super) fn leader_response<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
     let diverging = &data.diverging_epoch;
     let diverging =

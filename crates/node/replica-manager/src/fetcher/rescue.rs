@@ -1,4 +1,4 @@
-//! Lets the partitions of a link go on while its worker is stuck in one of them, whose disk does not answer or whose
+//! Lets the partitions of a link go on while its worker is stuck in one of them, whose disk does not respond or whose
 //! log is being recovered.
 //!
 //! The link is replaced by a new one without that partition, and another worker starts. The stuck one gives up the old

@@ -82,12 +82,12 @@ impl SpaceWatch {
         self.has_refused.swap(false, Ordering::AcqRel) || self.watched.lock().shut.is_some()
     }
 
-    /// Notes that the disk had no space to open a log. Returns whether that is news.
+    /// Notes that the disk had no space to open a log. Returns whether that is a change.
     pub(crate) fn is_too_little(&self) -> bool {
         self.shut(false)
     }
 
-    /// Notes that there was no descriptor to open a log. Returns whether that is news.
+    /// Notes that there was no descriptor to open a log. Returns whether that is a change.
     pub(crate) fn lacks_descriptors(&self) -> bool {
         self.shut(true)
     }

@@ -23,7 +23,7 @@ use crate::{ReplicaManager, partition::Partition};
 /// The timestamp that asks for the start of a log.
 const EARLIEST: Timestamp = Timestamp(-2);
 
-/// How long a leader has to answer.
+/// How long a leader has to respond.
 const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 
 /// Replicas, each with the epoch of its leader.
@@ -34,7 +34,7 @@ type Followers = Vec<(Arc<Partition>, LeaderEpoch)>;
 pub struct LeaderLogStarts(SortedMap<BrokerId, (PendingResponse, Followers)>);
 
 impl LeaderLogStarts {
-    /// Takes the answers, and asks again. Call this every second.
+    /// Handles the responses, and sends new requests. Call this every second.
     pub fn step(&mut self, replicas: &ReplicaManager, outbox: &Outbox, now: Now) {
         self.0.retain(|_, (asked, followers)| {
             let Poll::Ready(raw) = asked.poll(now.mono, Waker::noop()) else { return true };

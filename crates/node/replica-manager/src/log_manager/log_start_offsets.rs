@@ -59,7 +59,7 @@ impl LogStartCheckpoints {
         &self.0[dir].notify
     }
 
-    /// Asks for the checkpoint of a directory. The ticket resolves once all log starts that have moved so far survive a
+    /// Asks for the checkpoint of a directory. The result is ready once all log starts that have moved so far survive a
     /// restart.
     #[must_use]
     pub fn save(&self, dir: &Arc<DataDir>) -> PendingResult<Result<(), ErrorCode>> {

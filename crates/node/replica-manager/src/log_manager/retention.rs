@@ -158,7 +158,7 @@ impl ReplicaManager {
             if partition.as_ref().is_some_and(|it| !it.is_in(&work.dir) || it.is_stalled(LockTimeout::Long)) {
                 continue;
             }
-            // Taken out before the look, so that news from meanwhile stay.
+            // Removed before the check, so that changes during the check are not lost.
             let Some(mut wanted) = self.urgent.logs.lock().remove(&key) else { continue };
             let Some(partition) = partition else { continue };
             if std::mem::take(&mut wanted.is_fresh)

@@ -3,7 +3,7 @@
 //! Each replica compacts its own log, and a follower may copy the start of a log from one leader and the rest from the
 //! next. If the first still has a deleted value or an aborted record, and the second no longer has its tombstone or
 //! marker, that follower serves the record. So these go only once every replica has compacted its log that far.
-//! Followers report how far they are in their fetches, and the leader answers with the least offset of all.
+//! Followers report how far they are in their fetches, and the leader responds with the least offset of all.
 //!
 //! Brokers of Apache Kafka report nothing. They count as far enough while they are in sync.
 //!

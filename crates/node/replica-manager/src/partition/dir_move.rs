@@ -75,7 +75,7 @@ impl Partition {
             self.on_append_error(&mut inner, error.clone());
         }
         drop(inner);
-        // The sync that follows answers the requests that wait for the disk.
+        // The sync that follows completes the requests that wait for the disk.
         let switched = match is_switched.and_then(|()| switch.finish()) {
             Ok(old) => Switched::Done(old),
             Err(error) => {

@@ -23,7 +23,7 @@ pub struct PartitionEffects {
     pub high_watermark: Option<Offset>,
     /// Fetches that must look again.
     pub fetches_to_wake: Vec<Arc<FetchWaiter>>,
-    /// Produce requests with their answers.
+    /// Produce requests with their results.
     pub produces_to_complete: Vec<(CommitPromise, Result<(), ErrorCode>)>,
     /// The partition wants to propose another ISR to the controller.
     pub proposes_isr: bool,
@@ -52,7 +52,7 @@ impl PartitionEffects {
         }
     }
 
-    /// Answers the waiting requests.
+    /// Completes the waiting requests.
     pub(crate) fn complete_requests(self) {
         self.produces_to_complete.into_iter().for_each(|(promise, response)| promise.complete(response));
         self.fetches_to_wake.iter().for_each(|waiter| waiter.wake());

@@ -17,8 +17,8 @@ use replication::fetch_session::Slot;
 /// A reader that is notified when something happens in its partitions.
 ///
 /// The reader registers with a partition before it reads there, so it misses nothing: later events are
-/// [news](Self::take_changed). A fetch session keeps its waiter between two requests, and looks only at partitions with
-/// news.
+/// [changes](Self::take_changed). A fetch session keeps its waiter between two requests, and looks only at partitions
+/// with changes.
 #[derive(Debug)]
 pub struct FetchWaiter {
     id: u64,
@@ -38,7 +38,7 @@ struct State {
     waker: Waker,
 }
 
-/// How a reader reacts to news.
+/// How a reader reacts to a change.
 enum WaitStatus {
     /// It waits for more.
     Waiting,
@@ -63,7 +63,7 @@ impl FetchWaiter {
         **self.owner.get_or_init(|| client.into()) == *client
     }
 
-    /// The partitions with news since they were registered. Also ends the wait.
+    /// The partitions that have changed since they were registered. Also ends the wait.
     #[must_use = "they are returned only once"]
     pub fn take_changed(&self) -> Vec<Slot> {
         let mut state = self.state.lock();
@@ -71,7 +71,7 @@ impl FetchWaiter {
         std::mem::take(&mut state.changed)
     }
 
-    /// Waits for `bytes` more, and then wakes `waker`. Returns `false` if there is news already.
+    /// Waits for `bytes` more, and then wakes `waker`. Returns `false` if a partition has changed already.
     #[must_use]
     pub fn try_wait(&self, bytes: i64, waker: &Waker) -> bool {
         let mut state = self.state.lock();
@@ -125,7 +125,7 @@ impl FetchWaiter {
 struct Watch {
     waiter: Weak<FetchWaiter>,
     slot: Slot,
-    /// Whether the reader already has this partition in its news.
+    /// Whether the reader already has this partition among its changes.
     is_reported: bool,
 }
 

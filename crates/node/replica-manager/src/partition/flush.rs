@@ -1,4 +1,4 @@
-//! Makes the records of a partition durable, and answers the requests that wait for that.
+//! Makes the records of a partition durable, and completes the requests that wait for that.
 //!
 //! An append that needs a sync puts the partition into the queue. A worker takes it out, syncs without the lock, and
 //! then checks whether more records need a sync. So one sync serves all requests that arrived during the last one.
@@ -87,7 +87,7 @@ impl Partition {
     }
 
     /// The sync to run now, if any. Pass its result to [`end_sync`](Self::end_sync). If everything is durable already,
-    /// waiting requests may get their answers.
+    /// waiting requests may complete.
     pub fn begin_sync(&self) -> (Option<SyncJob>, PartitionEffects) {
         // Clear this first: later appends queue the partition again.
         self.sync_queued.store(false, Ordering::Release);

@@ -27,7 +27,7 @@ use crate::log_manager::{dirty_partitions::Task, log_dirs::DataDir};
 pub enum CommitStatus {
     /// It is, or the producer does not wait for that.
     Done,
-    /// The ticket resolves once it is, or with an error.
+    /// The result is ready once it is, or after an error.
     Pending(PendingResult<Result<(), ErrorCode>>),
 }
 
@@ -355,10 +355,10 @@ impl Partition {
         self.try_lock(LockTimeout::Short).map(|mut state| state.isr_proposal())
     }
 
-    /// Takes the controller's answer to a proposal.
+    /// Takes the controller's response to a proposal.
     ///
     /// # Returns
-    /// The side effects, and whether to send the same proposal again. A stalled partition treats the answer as lost.
+    /// The side effects, and whether to send the same proposal again. A stalled partition treats the response as lost.
     pub fn handle_alter_partition_result(
         &self,
         asked: &IsrProposal,

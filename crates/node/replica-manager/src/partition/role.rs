@@ -1,6 +1,6 @@
 //! Whether this node leads a partition or follows its leader, and what happens when that changes.
 //!
-//! A leader decides what is committed, and answers producers and consumers. A follower copies the leader's log, and
+//! A leader decides what is committed, and serves producers and consumers. A follower copies the leader's log, and
 //! refuses clients with NOT_LEADER_OR_FOLLOWER. The metadata assign the role, which may change while the node runs.
 //!
 //! Source: Kafka `Partition.makeLeader`, `Partition.makeFollower`.
@@ -123,7 +123,7 @@ impl Role {
         matches!(self, Self::Leader(leader) if leader.wants_sync())
     }
 
-    /// Answers everyone who waits for a commit with `code`.
+    /// Fails all requests that wait for a commit with `code`.
     pub(super) fn refuse_all(&mut self, code: ErrorCode) -> Vec<(CommitPromise, Result<(), ErrorCode>)> {
         let waiting = self.leader().into_iter().flat_map(Leader::drain);
         waiting.map(|promise| (promise, Err(code))).collect()

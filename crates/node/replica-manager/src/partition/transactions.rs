@@ -114,8 +114,8 @@ impl Partition {
     /// - `epoch`: the leader epoch that the caller knows; [`LeaderEpoch::NONE`] accepts any.
     ///
     /// # Returns
-    /// The marker's offsets, and a ticket that resolves once the marker is committed and on the disk. The offsets are
-    /// empty if a mirror topic has skipped the marker. The ticket then covers an earlier attempt to write it.
+    /// The marker's offsets, and a result that is ready once the marker is committed and on the disk. The offsets are
+    /// empty if a mirror topic has skipped the marker. The result then covers an earlier attempt to write it.
     ///
     /// # Errors
     /// The log is as it was before, unless it is offline.

@@ -1,7 +1,7 @@
 //! Why internal topics of Kafka Streams applications could not be created.
 //!
 //! Each thread of an application sends heartbeats, and each could trigger another attempt. The failures kept here
-//! answer heartbeats with the reason, and space out the attempts.
+//! report the reason in heartbeat responses, and space out the attempts.
 //!
 //! Source: Kafka `ExpiringErrorCache`, `KafkaApis.handleStreamsGroupHeartbeat`.
 

@@ -17,7 +17,7 @@ const RECENT_MS: u64 = 5000;
 /// How often the log says that a client waits.
 const LOGGED_EVERY_MS: u64 = 60_000;
 
-/// The longest wait that an answer can name.
+/// The longest throttle time that a response can have.
 const WAIT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// Whose use a meter counts. It has the parts that their quota names.

@@ -267,7 +267,7 @@ impl Permissions {
     /// The name of a topic, by which ACLs know it.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_ID. That is the answer, even if another part of this node knows the topic already, or still.
+    /// UNKNOWN_TOPIC_ID. That error applies even if another part of this node knows the topic already, or still.
     pub fn topic_name(&self, id: Uuid) -> Result<&str, ErrorCode> {
         self.image.topics.by_id(id).map(|topic| &*topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)
     }

@@ -1,7 +1,7 @@
-//! Limits the memory that one answer may take.
+//! Limits the memory that one response may take.
 //!
 //! Kafka describes most things as often as a request names them, so a small request that repeats a name could ask for
-//! gigabytes. Handlers that copy the node's state into an answer call [`ResponseBudget::try_reserve`] while they build
+//! gigabytes. Handlers that copy the node's state into a response call [`ResponseBudget::try_reserve`] while they build
 //! it, not afterwards. [`EncodedList`] does so by itself. `tests/rules/effort.rs` sends such requests to every API.
 
 use std::cell::Cell;
@@ -15,12 +15,12 @@ use protocol::{
 
 use super::{ErrorCounts, RequestInfo, ResponseBody, ResponseFrame, fields::count_errors};
 
-/// The memory that is left for one answer.
+/// The memory that is left for one response.
 #[derive(Debug)]
 pub struct ResponseBudget(Cell<Option<usize>>);
 
 impl ResponseBudget {
-    /// The limit for any answer: several times the configs of 10,000 topics, the most that tools ask for at once.
+    /// The limit for any response: several times the configs of 10,000 topics, the most that tools ask for at once.
     pub const BYTES: usize = 128 << 20;
     /// The error message for things that do not fit, sent with
     /// [`INVALID_REQUEST`](protocol::ErrorCode::INVALID_REQUEST).
@@ -52,8 +52,8 @@ impl ResponseBudget {
 pub struct EncodedList(Result<ResponseFrame, EncodeError>);
 
 impl EncodedList {
-    /// Encodes the response to `to`: `shell`, whose list has to be empty, with one element from `answer` for each of
-    /// `asked`. If `answer` gets `false`, there is no room left, and it has to return an error for that item.
+    /// Encodes the response to `to`: `shell`, whose list has to be empty, with one element from `element_for` for each
+    /// of `asked`. If `element_for` gets `false`, there is no room left, and it has to return an error for that item.
     #[must_use]
     pub fn new<M: Message + Encode, Q, T: Encode + Reflect>(
         to: RequestInfo,

@@ -38,7 +38,7 @@ pub(super) fn count_errors(value: &dyn Reflect, errors: &mut ErrorCounts) {
 }
 
 impl ResponseFrame {
-    /// Where its body begins. The header of an answer has no tagged fields.
+    /// Where its body begins. The header of a response has no tagged fields.
     fn body_at(to: RequestInfo) -> usize {
         FRAME_SIZE_LEN + size_of::<i32>() + usize::from(to.api.response_header_version(to.version) > 0)
     }

@@ -61,7 +61,7 @@ open! {
     RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse;
     ExpireDelegationTokenRequest<'_> => ExpireDelegationTokenResponse;
     DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>;
-    // These answer for each topic or resource, or for all that the client may see.
+    // These report on each topic or resource, or for all that the client may see.
     MetadataRequest<'_> => MetadataResponse<'static>;
     DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>;
     DescribeConfigsRequest<'_> => EncodedList;
@@ -158,7 +158,7 @@ impl Authorize<DescribeLogDirsResponse<'static>> for DescribeLogDirsRequest<'_> 
         if by.may_cluster(Describe) {
             return Authorization::Allowed(self);
         }
-        // Before version 3, an empty answer has to say it.
+        // Before version 3, an empty response has to signal the error.
         let error_code = if by.version >= 3 { REFUSED } else { ErrorCode::NONE };
         Authorization::Denied(DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() })
     }

@@ -78,7 +78,7 @@ impl Authorize<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
     }
 }
 
-/// The answer for a topic that is not deleted.
+/// The response for a topic that is not deleted.
 fn refuse_deletion(
     by: &AuthorizationContext<'_>,
     topic: &DeleteTopicState<'_>,

@@ -1,4 +1,4 @@
-//! Reads the partitions of a fetch, waits until there is enough, and makes the answer.
+//! Reads the partitions of a fetch, waits until there is enough, and builds the response.
 //!
 //! Source: Kafka `ReplicaManager.fetchMessages`, `DelayedFetch`.
 
@@ -67,9 +67,9 @@ pub(super) struct FetchOperation {
     pub listener: Arc<str>,
     /// What a consumer may read. A session remembers its partitions, and permissions can end.
     pub permissions: Option<Permissions>,
-    /// The partitions to look at, each with the number under which `waiter` gets its news.
+    /// The partitions to look at, each with the slot under which `waiter` learns of its changes.
     pub partitions: Vec<(Slot, FetchPartition)>,
-    /// Whether the session has other partitions, which have no news yet.
+    /// Whether the session has other partitions, which have not changed yet.
     pub has_unchanged_partitions: bool,
     pub isolation: FetchIsolation,
     pub max_bytes: i32,
@@ -89,11 +89,11 @@ pub(super) struct ReadResults {
     results: Vec<PartitionResult>,
     /// How many bytes were read. If those are too few, how many are there, including those that limits left out.
     bytes: i64,
-    /// Whether a partition has an answer that must not wait, such as an offset out of range.
+    /// Whether a partition has a result that must not wait, such as an offset out of range.
     must_respond: bool,
     /// The partitions that may still get records, each with its index in `FetchOperation::partitions`.
     readable: Vec<(Arc<Partition>, usize)>,
-    /// When to answer at the latest, if the replication throttle holds this follower back, or a partition is stalled.
+    /// When to respond at the latest, if the replication throttle holds this follower back, or a partition is stalled.
     pub respond_by: Option<Monotonic>,
     /// Whether a copy in the remote store is being opened for this fetch.
     pub awaits_remote: bool,
@@ -229,7 +229,7 @@ impl FetchOperation {
     /// Looks at all partitions.
     ///
     /// # Arguments
-    /// - `register_waiter`: whether to register for news of the partitions.
+    /// - `register_waiter`: whether to register for changes to the partitions.
     /// - `read`: reads from one partition.
     pub(super) fn read_partitions(
         &self,
@@ -267,7 +267,7 @@ impl FetchOperation {
                     PartitionResult::failed(code, false)
                 }
                 Err(code) => PartitionResult::failed(code, true),
-                // Apache Kafka answers a negative limit with the same error.
+                // Apache Kafka returns the same error for a negative limit.
                 Ok(_) if requested.max_bytes.min(self.max_bytes) < 0 => {
                     read_results.must_respond = true;
                     PartitionResult::failed(ErrorCode::UNKNOWN_SERVER_ERROR, false)
@@ -358,7 +358,7 @@ impl FetchOperation {
         read_results
     }
 
-    /// Adds the session's partitions that have news.
+    /// Adds the session's partitions that have changed.
     fn add_changed_partitions(&mut self, sessions: &FetchSessionCache) {
         let mut changed = self.waiter.take_changed();
         if let SessionKind::Incremental(id) = self.session_kind
@@ -372,7 +372,7 @@ impl FetchOperation {
         }
     }
 
-    /// The answer that sends a consumer to a follower in its rack, if there is one.
+    /// The response that sends a consumer to a follower in its rack, if there is one.
     fn preferred_read_replica(
         &self,
         replicas: &ReplicaManager,
@@ -465,7 +465,7 @@ impl FetchOperation {
         }
     }
 
-    /// Makes the answer, and notes in the session what it says.
+    /// Builds the response, and records its offsets in the session.
     pub(super) fn build_response(
         &self,
         replicas: &ReplicaManager,
@@ -583,7 +583,7 @@ impl FetchOperation {
     }
 }
 
-/// A fetch that waits, with all that its answer is made from.
+/// A fetch that waits, with everything needed to build its response.
 pub(super) struct DelayedFetch {
     pub fetch: FetchOperation,
     /// What the first attempt lacked, if it registered with the partitions. The wait can then start without a read.
@@ -608,7 +608,7 @@ impl DelayedOperation for DelayedFetch {
         }
         loop {
             fetch.add_changed_partitions(sessions);
-            // A session stays registered after this request is answered.
+            // A session stays registered after this request completes.
             let register_waiter = !due || matches!(fetch.session_kind, SessionKind::Incremental(_));
             let read_results =
                 fetch.read_partitions(replicas, register_waiter, now.mono, |partition, _, read| partition.read(read));

@@ -153,5 +153,5 @@ impl SchemaRefresh {
     }
 }
 
-/// How much of an answer may list the refused records of one batch.
+/// How much of a response may list the refused records of one batch.
 pub(super) const RECORD_ERRORS_BYTES: usize = 4096;

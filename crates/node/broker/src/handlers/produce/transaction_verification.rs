@@ -45,7 +45,7 @@ impl UnverifiedBatch {
     /// Returns the batch, if it begins a transaction and the coordinator has to be asked.
     ///
     /// # Errors
-    /// The batch cannot be written, whatever the coordinator answers.
+    /// The batch cannot be written, whatever the coordinator returns.
     pub(super) fn verification_need(
         node: &Node,
         params: &ProduceParams<'_>,
@@ -189,7 +189,7 @@ impl TransactionVerification {
     }
 }
 
-/// Whether the coordinator may answer differently when the client sends the batch again.
+/// Whether the coordinator may respond differently when the client sends the batch again.
 fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -213,7 +213,7 @@ const fn error_message(code: ErrorCode) -> &'static str {
     }
 }
 
-/// The error for a producer that may not write, because the coordinator answered `code`.
+/// The error for a producer that may not write, because the coordinator returned `code`.
 fn producer_error(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
         ErrorCode::CONCURRENT_TRANSACTIONS if version >= ADDS_PARTITIONS_SINCE => code,

@@ -131,7 +131,8 @@ impl Link {
         let Some(Poll::Ready(raw)) = polled else { return Ok(()) };
         let (raw, (_, mut asked)) = (raw?, self.queries.pending.take().expect("it was polled"));
         let is_fetch = matches!(asked.values().next(), Some((Query::Probe { .. } | Query::Alone { .. }, _)));
-        // A partition may have moved on since the request. Those that have not will repeat an unanswered query.
+        // A partition may have moved on since the request. Those that have not will repeat a query that got no
+        // response.
         asked.retain(|key, (query, epoch)| {
             shared.slots.change(*key).is_some_and(|slot| {
                 let is_needed =

@@ -69,7 +69,7 @@ fn requests() -> Vec<Request> {
     ]
 }
 
-/// The possible answers to a request.
+/// The possible [`Answer`]s to a request.
 fn answers(request: &Request) -> Vec<Answer> {
     let id = SnapshotId { end_offset: Offset(30), epoch: LeaderEpoch(5) };
     match request {
