@@ -1,7 +1,7 @@
 //! ConsumerGroupDescribe (key 69), versions 0–1: state and members of consumer groups. v1 says which protocol a member
 //! speaks.
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
@@ -33,12 +33,7 @@ pub(crate) fn handle(
         let mut merged = ConsumerGroupDescribeResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.
         merged.groups.reserve_exact(responses.len());
-        for response in responses {
-            let Response::ConsumerGroupDescribe(groups) = response else {
-                unreachable!("a ConsumerGroupDescribe was answered with {response:?}")
-            };
-            merged.groups.extend(groups);
-        }
+        merged.groups.extend(responses.into_iter().flat_map(expect_response!(ConsumerGroupDescribe)));
         if with_operations {
             let known = merged.groups.iter_mut().filter(|group| group.error_code == ErrorCode::NONE);
             known.for_each(|group| group.authorized_operations = metadata::AUTHORIZED_GROUP);

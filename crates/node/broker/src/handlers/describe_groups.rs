@@ -1,7 +1,7 @@
 //! DescribeGroups (key 15), versions 0–6: state and members of classic groups. An unknown group is "Dead", with an
 //! error from v6 on. v3 adds authorized operations: there is no authorizer, so everything is allowed.
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
@@ -24,12 +24,7 @@ pub(crate) fn handle(
         let mut merged = DescribeGroupsResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.
         merged.groups.reserve_exact(responses.len());
-        for response in responses {
-            let Response::DescribeGroups(groups) = response else {
-                unreachable!("a DescribeGroups was answered with {response:?}")
-            };
-            merged.groups.extend(groups);
-        }
+        merged.groups.extend(responses.into_iter().flat_map(expect_response!(DescribeGroups)));
         if with_operations {
             let known = merged.groups.iter_mut().filter(|group| group.error_code == ErrorCode::NONE);
             known.for_each(|group| group.authorized_operations = metadata::AUTHORIZED_GROUP);

@@ -1,6 +1,6 @@
 //! StreamsGroupDescribe (key 89), version 0: state, topology and members of streams groups.
 
-use coordinator::group::{Body, Response};
+use coordinator::group::Body;
 use coordinator_runtime::Gather;
 use protocol::{
     ErrorCode,
@@ -32,12 +32,7 @@ pub(crate) fn handle(
         let mut merged = StreamsGroupDescribeResponse::default();
         // A request may name thousands of groups: reserve their exact number, as growing could take twice the memory.
         merged.groups.reserve_exact(responses.len());
-        for response in responses {
-            let Response::StreamsGroupDescribe(groups) = response else {
-                unreachable!("a StreamsGroupDescribe was answered with {response:?}")
-            };
-            merged.groups.extend(groups);
-        }
+        merged.groups.extend(responses.into_iter().flat_map(expect_response!(StreamsGroupDescribe)));
         if with_operations {
             let known = merged.groups.iter_mut().filter(|group| group.error_code == ErrorCode::NONE);
             known.for_each(|group| group.authorized_operations = metadata::AUTHORIZED_GROUP);
