@@ -68,13 +68,9 @@ impl TransactionCoordinatorService {
         let markers = MarkerSender::default();
         let notifies = WorkerNotifiers { effects: Arc::clone(&markers.notify), ..notifies.clone() };
         let epoch_max = config.epoch_max;
-        let host = CoordinatorRuntime::new(
-            (config, Arc::clone(&metadata_cache)),
-            Arc::clone(&metadata_cache),
-            replicas,
-            notifies,
-        );
-        Self { runtime: host, markers, metadata_cache, epoch_max }
+        let settings = (config, Arc::clone(&metadata_cache));
+        let runtime = CoordinatorRuntime::new(settings, Arc::clone(&metadata_cache), replicas, notifies);
+        Self { runtime, markers, metadata_cache, epoch_max }
     }
 
     /// Whether the epochs of a producer id are used up, so that the producer needs a new id for its next transaction.

@@ -35,11 +35,8 @@ pub(crate) fn handle(
 type Results = Vec<DeletableGroupResult<'static>>;
 
 fn delete(node: &Node, id: &Str<'_>, audit: AuditContext, now: Now) -> Reply<Results> {
-    let (shares, groups, id) = (
-        Arc::clone(&node.coordinators.share_partitions),
-        Arc::clone(&node.coordinators.groups),
-        id.clone().into_owned(),
-    );
+    let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
+    let id = id.clone().into_owned();
     node.coordinators.groups.submit_share(&id, ShareBody::DeleteAll, now).and_then(now, move |response, now| {
         let refused = |id, error_code| vec![DeletableGroupResult { group_id: id, error_code, error_message: None }];
         let topics = match response {

@@ -65,13 +65,8 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         topic.partitions.iter().map(move |partition| (key.clone(), *partition))
     });
     let owner = cx.permissions.as_ref().map(Permissions::owner);
-    let resolved = node.clients.fetch_sessions.resolve(
-        session,
-        owner.as_deref(),
-        requested_partitions(&request, by_id),
-        forgotten,
-        now.mono,
-    );
+    let requested = requested_partitions(&request, by_id);
+    let resolved = node.clients.fetch_sessions.resolve(session, owner.as_deref(), requested, forgotten, now.mono);
     let numbered = |partitions: Vec<FetchPartition>| (0..).zip(partitions).collect::<Vec<_>>();
     let (kind, partitions, has_others, waiter) = match resolved {
         Ok((FetchContext::Sessionless(partitions), _)) => (SessionKind::Sessionless, numbered(partitions), false, None),

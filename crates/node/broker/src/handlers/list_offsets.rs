@@ -192,12 +192,9 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        let found = super::find_partition_within(
-            &self.replicas,
-            self.permissions.as_ref(),
-            (topic, partition_index),
-            self.lock_timeout,
-        );
+        let permissions = self.permissions.as_ref();
+        let found =
+            super::find_partition_within(&self.replicas, permissions, (topic, partition_index), self.lock_timeout);
         let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register_waiter(waiter, 0, false));
             let mut found = find(&partition, self, asked)?;

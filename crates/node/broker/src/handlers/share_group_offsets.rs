@@ -78,12 +78,8 @@ fn describe_group(node: &Node, asked: &DescribeShareGroupOffsetsRequestGroup<'_>
     if !node.has_share_groups() {
         return Group { group_id, error_code: ErrorCode::UNSUPPORTED_VERSION, ..Group::default() }.into();
     }
-    let (shares, outbox, metadata_cache, replicas) = (
-        Arc::clone(&node.coordinators.share_partitions),
-        Arc::clone(&node.outbox),
-        Arc::clone(&node.metadata_cache),
-        Arc::clone(&node.replicas),
-    );
+    let (shares, outbox) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.outbox));
+    let (metadata_cache, replicas) = (Arc::clone(&node.metadata_cache), Arc::clone(&node.replicas));
     let (known, unknown) = match &asked.topics {
         None => (node.coordinators.groups.submit_share(&asked.group_id, ShareBody::Partitions, now), Vec::new()),
         Some(topics) => {

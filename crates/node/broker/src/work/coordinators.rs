@@ -91,12 +91,8 @@ impl Node {
         self.coordinators.transactions.runtime.tick(now);
         self.do_deeds_of_groups(now);
         self.coordinators.share_state.tick(now);
-        let groups = self
-            .coordinators
-            .groups
-            .runtime
-            .poll_timeout(now.mono)
-            .map(|due| due.max(in_doubt_until.unwrap_or_default()));
+        let groups = self.coordinators.groups.runtime.poll_timeout(now.mono);
+        let groups = groups.map(|due| due.max(in_doubt_until.unwrap_or_default()));
         let hosts = [
             groups,
             self.coordinators.transactions.runtime.poll_timeout(now.mono),

@@ -34,16 +34,13 @@ impl Node {
     }
 
     fn send_heartbeat(&self, now: Now) -> Option<Monotonic> {
-        let (membership, mut own, waker) = (
-            &self.controller_clients.lifecycle,
-            self.controller_clients.loopback_heartbeats.lock(),
-            self.quorum.waker(),
-        );
+        let lifecycle = &self.controller_clients.lifecycle;
+        let (mut own, waker) = (self.controller_clients.loopback_heartbeats.lock(), self.quorum.waker());
         let stalled_since = self.publisher.stalled_since(self.quorum.status().high_watermark, now.mono);
         loop {
-            let has_response = membership.step(self.controller_channel(&waker, now), &self.image(), stalled_since);
+            let has_response = lifecycle.step(self.controller_channel(&waker, now), &self.image(), stalled_since);
             if !self.serve_own(Destination::Heartbeat(self.broker_id), &mut own, &waker, now) && !has_response {
-                return own.iter().filter_map(|request| request.delayed.deadline()).chain(membership.due()).min();
+                return own.iter().filter_map(|request| request.delayed.deadline()).chain(lifecycle.due()).min();
             }
         }
     }

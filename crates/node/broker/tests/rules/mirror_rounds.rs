@@ -76,12 +76,8 @@ fn state(cluster: &Cluster, topic: &str) -> Option<TopicState> {
 
 fn status(cluster: &Cluster, at: usize, task: SyncTask) -> Option<SyncStatus> {
     let node = cluster.node(at);
-    node.mirroring
-        .tasks
-        .statuses(&node.image(), cluster.now.mono)
-        .remove("dr")?
-        .into_iter()
-        .find(|sync| sync.task == task)
+    let statuses = node.mirroring.tasks.statuses(&node.image(), cluster.now.mono).remove("dr")?;
+    statuses.into_iter().find(|sync| sync.task == task)
 }
 
 fn has_fault(cluster: &Cluster, task: SyncTask, kind: MirrorFaultKind) -> bool {

@@ -46,14 +46,8 @@ fn push(node: &TestNode, request: &PushTelemetryRequest<'static>) -> i16 {
 }
 
 fn kept(node: &TestNode) -> Vec<f64> {
-    node.node
-        .clients
-        .metrics
-        .pushes(node.now().mono)
-        .iter()
-        .flat_map(|push| &push.points)
-        .map(|point| point.value)
-        .collect()
+    let pushes = node.node.clients.metrics.pushes(node.now().mono);
+    pushes.iter().flat_map(|push| &push.points).map(|point| point.value).collect()
 }
 
 #[test]

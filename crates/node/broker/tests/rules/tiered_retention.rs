@@ -286,15 +286,8 @@ fn the_data_end_is_unknown_if_the_last_batch_is_only_in_remote_storage() {
     let node = TestNode::with(&SETTINGS);
     node.topic("t", 1, &[TIERED[0], TIERED[1], TIERED[3], ("local.retention.ms", "1000")]);
     let data_end = || {
-        node.node
-            .replicas
-            .topics
-            .by_name("t")
-            .unwrap()
-            .partition(0)
-            .unwrap()
-            .end_before_trailing_markers()
-            .map(|end| end.0)
+        let topic = node.node.replicas.topics.by_name("t").unwrap();
+        topic.partition(0).unwrap().end_before_trailing_markers().map(|end| end.0)
     };
     assert_eq!(data_end(), Some(0));
     write(&node, "t", 0..4);

@@ -69,13 +69,10 @@ impl Quorum {
         let level = image.metadata_version();
         for record in image.to_records() {
             let value = record.encode(level);
-            writer.append(
-                value
-                    .inspect_err(
-                        |error| tracing::error!(target: LOG_TARGET, %error, "cannot create a metadata snapshot"),
-                    )
-                    .ok()?,
-            );
+            let value = value.inspect_err(|error| {
+                tracing::error!(target: LOG_TARGET, %error, "cannot create a metadata snapshot");
+            });
+            writer.append(value.ok()?);
         }
         Some(writer.finish())
     }

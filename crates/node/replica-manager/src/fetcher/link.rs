@@ -597,10 +597,8 @@ impl Link {
             } else {
                 epoch
             };
-            around
-                .replicas
-                .remote
-                .request_tier_state(partition.key(), TierState { asked: Some(asked), log_start, from, epoch });
+            let state = TierState { asked: Some(asked), log_start, from, epoch };
+            around.replicas.remote.request_tier_state(partition.key(), state);
             // It is woken once it has begun.
             self.resting.insert(key, around.settings.after_error(around.now.mono));
             self.changed.insert(key);

@@ -71,12 +71,8 @@ impl Connection {
     fn identify(&mut self) -> Result<(), CloseReason> {
         let (None, Some(tls)) = (&self.authenticator, &self.tls) else { return Ok(()) };
         let subject = tls.certificates().first().map(|own| tls::subject(own).unwrap_or_default());
-        self.shared
-            .node
-            .clients
-            .logins
-            .certified(&mut self.peer, subject.as_deref(), self.shared.clock.now())
-            .map_err(CloseReason::Closed)
+        let (logins, now) = (&self.shared.node.clients.logins, self.shared.clock.now());
+        logins.certified(&mut self.peer, subject.as_deref(), now).map_err(CloseReason::Closed)
     }
 
     /// Tells a client with TLS that the connection ends. Returns whether it was told why its handshake has failed.

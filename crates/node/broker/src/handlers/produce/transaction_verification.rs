@@ -69,11 +69,8 @@ impl UnverifiedBatch {
             return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
         }
         // Clients retry this error after a while.
-        let memory = node
-            .coordinators
-            .verifier
-            .reserve_memory(batch.bytes.len())
-            .ok_or(ProduceError::Code(ErrorCode::NOT_ENOUGH_REPLICAS))?;
+        let memory = node.coordinators.verifier.reserve_memory(batch.bytes.len());
+        let memory = memory.ok_or(ProduceError::Code(ErrorCode::NOT_ENOUGH_REPLICAS))?;
         let batch = ValidatedBatch { bytes: batch.bytes.clone().into_owned().into(), ..*batch };
         let pending = Self { partition: Arc::clone(partition), batch, guard, unknown_schemas: None, _memory: memory };
         Ok(VerificationNeed::Required(Box::new(pending)))

@@ -29,11 +29,8 @@ const CREATE: &[&str] = &[
 fn states(node: &MeteredNode) -> [String; 3] {
     let [mut groups, mut transactions, mut shares] = <[String; 3]>::default();
     node.node.coordinators.groups.runtime.for_each_loaded(|coordinator| groups = format!("{coordinator:?}"));
-    node.node
-        .coordinators
-        .transactions
-        .runtime
-        .for_each_loaded(|coordinator| transactions = format!("{coordinator:?}"));
+    let runtime = &node.node.coordinators.transactions.runtime;
+    runtime.for_each_loaded(|coordinator| transactions = format!("{coordinator:?}"));
     node.node.coordinators.share_state.for_each_loaded(|coordinator| shares = format!("{coordinator:?}"));
     [groups, transactions, shares]
 }
