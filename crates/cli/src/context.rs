@@ -13,10 +13,8 @@ pub(crate) use options::{OutputKind, Shared};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tools_common::{
-    List, ToJson,
-    error::{Batch, BatchError},
+    Batch, BatchError, List, Plan, Progress, ToJson,
     failure::{Caller, Diagnosis},
-    plan::{Plan, Progress},
 };
 
 use crate::{failure, terminal, text::Table};

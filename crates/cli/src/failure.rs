@@ -1,6 +1,6 @@
 //! Prints why a command failed and what to do next, and returns its exit code.
 
-pub(crate) use tools_common::error::{Listed, Usage};
+pub(crate) use tools_common::{Listed, Usage};
 
 use std::process::ExitCode;
 

@@ -4,12 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use metadata::authorizer::{ANY, EVERYONE};
 use tools::acl::{self, Access, AclEntry, AclSpec, AddAcls, Principal, RemoveAcls};
-use tools_common::{
-    ToJson as _,
-    acl_entry::AclExt as _,
-    error::Usage,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{AclExt as _, Plan as _, ToJson as _, Unattended, Usage};
 
 use crate::{
     context::{Context, Out, Shared},

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use client::admin::{ConfigChange, ConfigEntry, ConfigOp, ResourceType};
 use tools::config::{self, AlterPlan, Configs, Selection};
-use tools_common::plan::{Plan as _, Unattended};
+use tools_common::{Plan as _, Unattended};
 
 pub(super) mod retention;
 

@@ -418,7 +418,7 @@ impl Run<'_> {
     async fn warn_of_hidden<T>(&self, found: &Result<T, ReadError>) {
         if self.command.regex
             && matches!(found, Ok(_) | Err(ReadError::NoMatch(_)))
-            && tools_common::hidden::may_hide_topics(&client::Admin::new(self.cluster.clone())).await
+            && tools_common::may_hide_topics(&client::Admin::new(self.cluster.clone())).await
         {
             note!("warning: ACLs may hide topics from this user; the pattern matches only authorized topics");
         }

@@ -4,7 +4,7 @@ use clap::{
     Args,
     builder::{PossibleValuesParser, TypedValueParser},
 };
-use tools_common::data_type::{DataType, RecordTypes};
+use tools_common::{DataType, RecordTypes};
 
 #[derive(Debug, Args)]
 pub(super) struct DataTypes {

@@ -4,10 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Admin, connection::Feature as Levels};
 use tools::feature::{self, FeaturePlan, Update, Wanted, show_level};
-use tools_common::{
-    List,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{List, Plan as _, Unattended};
 
 use crate::{
     ask::Consent,

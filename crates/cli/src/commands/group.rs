@@ -15,10 +15,7 @@ use tools::{
     deletion::DeletePlan,
     group::{self, GroupList, GroupReport},
 };
-use tools_common::{
-    ToJson as _,
-    error::{Operation, RequiredAcl},
-};
+use tools_common::{Operation, RequiredAcl, ToJson as _};
 
 mod delete_offsets;
 mod reset_offsets;
@@ -164,7 +161,7 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         groups => (groups.to_vec(), ""),
     };
     // Coordinators leave out the offsets in topics that the user may not see.
-    let may_hide = tools_common::hidden::may_hide_topics(admin).await;
+    let may_hide = tools_common::may_hide_topics(admin).await;
     let mut all = Vec::new();
     for (i, id) in ids.iter().enumerate() {
         let report = group::describe_one_of_many(admin, id, may_hide).await.map_err(|error| match error.code() {

@@ -17,7 +17,7 @@ use tools::mirror::{
     start::StartPlan,
     stop::StopPlan,
 };
-use tools_common::plan::{Plan as _, Progress, Unattended};
+use tools_common::{Plan as _, Progress, Unattended};
 
 use crate::{
     ask::Consent,

@@ -9,11 +9,7 @@ use tools::{
     quota::{self, AlterQuotas, CLIENT_ID, Entity, IP, QuotaType, Quotas, USER},
     user,
 };
-use tools_common::{
-    ToJson,
-    error::Usage,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{Plan as _, ToJson, Unattended, Usage};
 
 use crate::{
     context::{Context, Out, Shared},

@@ -11,10 +11,7 @@ use client::{
 use health::{IF_RUNNING, Part, Total, partitions::State};
 use protocol::types::BrokerId;
 use tools::topic::{self, AlterPlan, CreatePlan, Creation, PartitionDescription, TopicDescription, TopicListing};
-use tools_common::{
-    List,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{List, Plan as _, Unattended};
 
 mod delete;
 mod discard_lost;

@@ -6,10 +6,7 @@ use client::{Admin, admin::TransactionDescription};
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::types::{Offset, Timestamp, TopicPartition};
 use tools::transaction::{self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, TransactionList};
-use tools_common::{
-    error::ResultExt as _,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{Plan as _, ResultExt as _, Unattended};
 
 use super::{if_empty, note_hidden, strs, warn_of_offline};
 use crate::{

@@ -6,10 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand, ValueEnum};
 use security::{sasl::scram::Hash, secret::Secret};
 use tools::user::{self, RemoveUser, SetPassword, UserGuard};
-use tools_common::{
-    ToJson as _,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{Plan as _, ToJson as _, Unattended};
 
 use crate::{
     context::{Context, Shared},

@@ -2,26 +2,33 @@
 //!
 //! `milena-lake` needs only this part of the tools.
 
-pub mod acl_entry;
+mod acl_entry;
 pub mod base64;
 pub mod command_config;
 pub mod config_units;
-pub mod data_type;
+mod data_type;
 pub mod error;
 pub mod failure;
-pub mod hidden;
+mod hidden;
 pub mod human;
 mod json;
-pub mod jvm_options;
-pub mod plan;
+mod jvm_options;
+mod plan;
 pub mod profile;
 pub mod schemas;
 pub mod small_file;
 pub mod target;
 
+pub use acl_entry::{AclExt, host_clause, resource_type_name};
 pub use client::units;
-pub use error::Error;
+pub use data_type::{DataType, RecordTypes, hex};
+pub use error::{
+    Activity, Batch, BatchError, Error, ErrorKind, Guard, Listed, Operation, RequiredAcl, Resource, ResultExt, Usage,
+};
+pub use hidden::{check_transactions, may_hide_groups, may_hide_topics, may_hide_transactions};
 pub use json::{List, ToJson};
+pub use jvm_options::{JvmOptions, Uses};
+pub use plan::{Change, Fingerprint, Plan, Progress, TopicIds, Unattended, Value, cancellable, stale};
 
 /// The prefix of the groups in which `milena table sync` publishes its offsets.
 pub const TABLE_GROUPS: &str = "milena-table-";

@@ -144,7 +144,7 @@ impl<E> Progress<E> for Unattended {
 
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted before the plan completed")]
-pub struct Cancelled;
+pub(crate) struct Cancelled;
 
 impl Guard for Cancelled {}
 

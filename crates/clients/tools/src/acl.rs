@@ -3,10 +3,7 @@
 use client::Admin;
 pub use client::admin::AclEntry;
 use metadata::authorizer::Operation;
-use tools_common::{
-    Error,
-    error::{RequiredAcl, ResultExt as _},
-};
+use tools_common::{Error, RequiredAcl, ResultExt as _};
 
 mod alter;
 mod authorizer;

@@ -8,10 +8,7 @@ use client::{
 use metadata::config::{ConfigDef, table};
 use security::secret;
 use serde_json::{Value, json};
-use tools_common::{
-    Error, ToJson,
-    error::{Guard, Operation, RequiredAcl, Usage},
-};
+use tools_common::{Error, Guard, Operation, RequiredAcl, ToJson, Usage};
 
 mod alter;
 mod baseline;

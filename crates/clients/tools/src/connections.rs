@@ -6,11 +6,7 @@ use protocol::{
     types::BrokerId,
 };
 use serde_json::{Value, json};
-use tools_common::{
-    Error, ToJson,
-    error::{Guard, Operation, RequiredAcl, ResultExt as _},
-    human,
-};
+use tools_common::{Error, Guard, Operation, RequiredAcl, ResultExt as _, ToJson, human};
 
 /// The connections of one client to one broker.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use client::{
     consumer::{ConsumeError, ConsumedRecord, Rewound},
 };
 use protocol::types::TopicPartition;
-use tools_common::{error::Usage, human};
+use tools_common::{Usage, human};
 
 use crate::offsets::PartitionOffsets;
 

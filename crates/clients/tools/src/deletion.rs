@@ -3,10 +3,7 @@
 use client::{Admin, admin::AdminError};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
-use tools_common::{
-    Error, List, ToJson,
-    error::{Activity, Batch, BatchError, Operation, RequiredAcl, Resource},
-};
+use tools_common::{Activity, Batch, BatchError, Error, List, Operation, RequiredAcl, Resource, ToJson};
 
 /// What to delete.
 #[derive(Clone, Copy, Debug)]

@@ -7,9 +7,8 @@ use metadata::MetadataVersion;
 pub use metadata::controller::update_features::KRAFT_VERSION;
 use serde_json::{Value, json};
 use tools_common::{
-    Error, List, ToJson,
-    error::{Guard, Operation, RequiredAcl, ResultExt as _},
-    plan::{self, Change, Plan, Progress},
+    Change, Error, Guard, List, Operation, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value as PlanValue,
+    stale,
 };
 
 const ELR_VERSION: &str = "eligible.leader.replicas.version";
@@ -161,7 +160,7 @@ impl FeaturePlan {
         let now = admin.repeating(async || admin.features().await).await?;
         for Update { name, from, to } in &self.updates {
             if now.iter().any(|feature| feature.name == *name && ![*from, *to].contains(&feature.level)) {
-                return Err(plan::stale(format!("the level of {name}")));
+                return Err(stale(format!("the level of {name}")));
             }
         }
         Ok(())
@@ -174,7 +173,7 @@ impl Plan for &mut FeaturePlan {
     type Outcome = ();
 
     fn changes(&self) -> Vec<Change> {
-        let level = |level: i16| plan::Value::Count(level.into());
+        let level = |level: i16| PlanValue::Count(level.into());
         self.updates.iter().map(|update| Change::new(&update.name, level(update.from), level(update.to))).collect()
     }
 

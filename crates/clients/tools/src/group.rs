@@ -12,7 +12,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use serde_json::{Value, json};
-use tools_common::{ToJson, hidden};
+use tools_common::{ToJson, may_hide_groups, may_hide_topics};
 
 use crate::topic;
 
@@ -55,7 +55,7 @@ impl GroupList {
             return Ok(());
         }
         let silent = self.unanswered.iter().map(|(id, _)| *id).collect::<Vec<_>>();
-        let (lags, may_hide_topics) = tokio::join!(total_lags(admin, &silent), hidden::may_hide_topics(admin));
+        let (lags, may_hide_topics) = tokio::join!(total_lags(admin, &silent), may_hide_topics(admin));
         self.lags = Some(lags?);
         self.may_hide_topics = may_hide_topics;
         Ok(())
@@ -95,7 +95,7 @@ async fn with_gaps(
     items: Vec<GroupListing>,
     unanswered: Vec<(BrokerId, AdminError)>,
 ) -> Result<GroupList, AdminError> {
-    let may_hide = hidden::may_hide_groups(admin).await;
+    let may_hide = may_hide_groups(admin).await;
     let leaderless = topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await?;
     Ok(GroupList { items, leaderless, may_hide, unanswered, may_hide_topics: false, lags: None })
 }

@@ -8,10 +8,7 @@
 use client::admin::{ConfigChange, ConfigOp, ConfigResource, ResourceType};
 use metadata::mirror::{Phase, config_name, keys};
 use protocol::types::BrokerId;
-use tools_common::{
-    error::{Guard, Operation, RequiredAcl},
-    human,
-};
+use tools_common::{Guard, Operation, RequiredAcl, human};
 
 pub mod config_file;
 mod json;

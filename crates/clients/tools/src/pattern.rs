@@ -2,7 +2,7 @@
 
 use client::search::fold_case;
 use regex_automata::{nfa::thompson::pikevm::PikeVM, util::syntax};
-use tools_common::error::Usage;
+use tools_common::Usage;
 
 #[derive(Clone, Debug)]
 pub struct Pattern(Matcher);

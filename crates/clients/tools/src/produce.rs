@@ -62,7 +62,7 @@ fn describe_excess(size: u64, limit: Option<usize>) -> String {
 /// Adds what the hint depends on to the error of a producer.
 #[must_use]
 pub fn annotate(error: tools_common::Error, topic: &str, transactional_id: Option<&str>) -> tools_common::Error {
-    use tools_common::error::{Activity, RequiredAcl};
+    use tools_common::{Activity, RequiredAcl};
     // The search for a deleted key has its own ACLs.
     if error.activity().is_some() {
         return error;

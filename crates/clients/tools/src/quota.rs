@@ -12,11 +12,7 @@ pub use metadata::image::quotas::{CLIENT_ID, Entity, IP, QuotaType, USER};
 use health::join_all;
 use protocol::{status::Sections, types::BrokerId};
 use serde_json::{Value, json};
-use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, ResultExt as _},
-    human,
-};
+use tools_common::{Error, Operation, RequiredAcl, ResultExt as _, ToJson, human};
 
 mod alter;
 mod limit;

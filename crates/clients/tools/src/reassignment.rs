@@ -37,11 +37,7 @@ mod write_rates;
 
 use std::time::Duration;
 
-use tools_common::{
-    Error,
-    error::{RequiredAcl, ResultExt as _},
-    plan::Progress,
-};
+use tools_common::{Error, Progress, RequiredAcl, ResultExt as _};
 
 pub use self::{
     balance::{BalancePlan, BalanceProposal, Balanced, BrokerLoad},

@@ -3,7 +3,7 @@
 use client::{Admin, admin::DelegationToken};
 use protocol::types::Timestamp;
 use security::sasl::scram::Hash;
-use tools_common::{Error, error::Guard};
+use tools_common::{Error, Guard};
 
 use crate::user;
 

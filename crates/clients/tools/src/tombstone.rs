@@ -16,7 +16,7 @@ use protocol::{
     types::TopicPartition,
 };
 use tokio::time::timeout;
-use tools_common::{Error, error::Guard, human};
+use tools_common::{Error, Guard, human};
 
 use crate::{consume::POLL, offsets::PartitionOffsets, writer::Placed};
 

@@ -68,7 +68,7 @@ pub async fn list_matching(
     is_selected: impl Fn(&Topic) -> bool,
 ) -> Result<List<TopicListing>, AdminError> {
     let mut topics = admin.topics(None).await?;
-    let may_hide = tools_common::hidden::may_hide_topics(admin).await;
+    let may_hide = tools_common::may_hide_topics(admin).await;
     topics.retain(is_selected);
     let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
     // Without a quorum, the metadata go on naming dead brokers as leaders and as in sync.

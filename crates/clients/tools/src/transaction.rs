@@ -8,10 +8,7 @@ use health::OPEN_STATES;
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{sorted::SortedSet, types::Timestamp};
 use serde_json::{Value, json};
-use tools_common::{
-    Error, List, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-};
+use tools_common::{Error, List, Operation, RequiredAcl, Resource, ResultExt as _, ToJson};
 
 use crate::topic;
 
@@ -41,7 +38,7 @@ pub struct TransactionList {
 /// The transactional ids in these states, or all if there are no states.
 pub async fn list(admin: &Admin, states: &[&str]) -> Result<TransactionList, AdminError> {
     let items = admin.list_transactions(states, &SortedSet::new()).await?;
-    let may_hide = tools_common::hidden::may_hide_transactions(admin).await;
+    let may_hide = tools_common::may_hide_transactions(admin).await;
     Ok(TransactionList { items, may_hide, leaderless: topic::leaderless_partitions(admin, TRANSACTION_STATE).await? })
 }
 

@@ -15,11 +15,7 @@ use security::{
     secret::Secret,
 };
 use serde_json::json;
-use tools_common::{
-    Error, ToJson,
-    error::{Guard, RequiredAcl, ResultExt as _, Usage},
-    plan::{Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Guard, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Usage, Value};
 
 use crate::acl::USER_PREFIX;
 

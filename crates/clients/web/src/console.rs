@@ -5,7 +5,7 @@ use std::{error::Error, sync::Arc};
 use http::{Response, Status};
 use protocol::types::Timestamp;
 use tools::pattern::Pattern;
-use tools_common::{error::ErrorKind, human};
+use tools_common::{ErrorKind, human};
 
 use crate::{
     html,

@@ -10,7 +10,7 @@
 //! - `site`: routes the requests of the console and the records API.
 //! - `state`: the connections and the last snapshot of one user. `history` has the points of its charts.
 //! - `console`: a file for each page. [`html`] keeps text from becoming markup.
-//! - `console::forms`: shows the plans of [`tools_common::plan`], and applies them.
+//! - `console::forms`: shows each [`Plan`](tools_common::Plan), and applies it.
 //! - `rest`: records over HTTP.
 //! - `metrics`: the whole cluster for Prometheus.
 //! - `search`: finds records, and pages through them.

@@ -19,7 +19,7 @@ use tools::{
     consume::Printer,
     writer::{Fate, Placed, rest_proxy, values_in},
 };
-use tools_common::{error::ErrorKind, schemas::SchemaError};
+use tools_common::{ErrorKind, schemas::SchemaError};
 
 use crate::{console::schemas::register, memory, site::Visit, state::State};
 

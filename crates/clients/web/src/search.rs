@@ -22,7 +22,7 @@ use tokio::{
 };
 use tools::offsets::PartitionOffsets;
 use tools_common::{
-    data_type::DataType,
+    DataType,
     schemas::{Filter, Selector},
 };
 

@@ -5,7 +5,7 @@ use clap::Args;
 use client::Admin;
 use metadata::balance::Load;
 use tools::reassignment::{ActiveMoves, BalancePlan, BalanceProposal, BrokerLoad, cancel_all, parse_rate};
-use tools_common::{ToJson as _, plan::Plan as _};
+use tools_common::{Plan as _, ToJson as _};
 
 use super::reporter::{Reporter, UNCHANGED, print_dry_run, print_summary};
 use crate::{

@@ -16,10 +16,7 @@ use tokio::{
     sync::Mutex,
 };
 use tools::reassignment::{Event, Status, Summary, Warning};
-use tools_common::{
-    ToJson,
-    plan::{Plan, Progress},
-};
+use tools_common::{Plan, Progress, ToJson};
 
 use crate::{
     context::Out,

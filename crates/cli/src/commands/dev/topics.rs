@@ -10,7 +10,7 @@ use client::{
 use metadata::topic_name;
 use protocol::sorted::SortedSet;
 use tools::topic::{self, AlterPlan, CreatePlan, Outcome};
-use tools_common::plan::{Plan as _, Unattended};
+use tools_common::{Plan as _, Unattended};
 
 use super::Dev;
 use crate::{commands::config::Assignment, failure::Usage, text::counted};

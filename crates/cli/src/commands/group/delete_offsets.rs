@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Admin;
 use tools::group::delete_offsets::DeleteOffsetsPlan;
-use tools_common::plan::{Plan as _, Unattended};
+use tools_common::{Plan as _, Unattended};
 
 use crate::{
     ask::Consent,

@@ -12,7 +12,7 @@ use tools::group::{
     offsets_file,
     reset_offsets::{Move, ResetPlan, Scope, Target},
 };
-use tools_common::plan::{Plan as _, Unattended};
+use tools_common::{Plan as _, Unattended};
 
 use crate::{
     context::Out,
@@ -107,7 +107,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
         _ => ResetPlan::new(admin, &command.group, scope, target).await?,
     };
     if command.scope.all_topics && command.target.to_group.is_some() {
-        plan.may_be_incomplete = tools_common::hidden::may_hide_topics(admin).await;
+        plan.may_be_incomplete = tools_common::may_hide_topics(admin).await;
     }
     out.print(&if command.execute { plan.apply(admin, &Unattended).await? } else { plan }, print_plan)
 }

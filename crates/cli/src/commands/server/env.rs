@@ -8,7 +8,7 @@ use server::{
     net::certificates::CertificateError,
     runtime::{self, Obstacle, StartError},
 };
-use tools_common::{jvm_options::JvmOptions, small_file};
+use tools_common::{JvmOptions, small_file};
 use tracing_subscriber::filter::LevelFilter;
 
 use super::{

@@ -12,10 +12,7 @@ use metadata::config::{
 use protocol::sorted::{SortedMap, SortedSet};
 use providers::Redaction;
 use security::{Mechanism, jaas::JaasFile};
-use tools_common::{
-    jvm_options::{self, JvmOptions},
-    small_file,
-};
+use tools_common::{JvmOptions, Uses, small_file};
 
 use super::{Needs, doubts};
 use crate::{commands::node, terminal::note};
@@ -135,7 +132,7 @@ fn with_options(
     let has_crl = |listener: &str| {
         config.ssl(BrokerLayers::of_file(&config.file), listener).ok().is_none_or(|ssl| ssl.revocation_lists.is_some())
     };
-    let uses = jvm_options::Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
+    let uses = Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
     let mut errors = Vec::new();
     if uses.tls || !with_logins.is_empty() {
         errors.extend(options.not_followed(uses).into_iter().map(rule));

@@ -7,10 +7,7 @@ use tools::{
     pattern::Pattern,
     topic::{self, DeleteTopicsPlan, InternalTopic, TopicGuard, TopicListing},
 };
-use tools_common::{
-    List,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{List, Plan as _, Unattended};
 
 use crate::{
     ask::{self, Consent},

@@ -7,7 +7,7 @@ use clap::Args;
 use client::Admin;
 use protocol::types::{BrokerId, Offset, Timestamp};
 use tools::topic::trim::{Before, Cut, PartitionsLeft, TrimPlan};
-use tools_common::error::ErrorKind;
+use tools_common::ErrorKind;
 
 use crate::{
     ask::Consent,

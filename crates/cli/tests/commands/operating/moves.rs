@@ -13,10 +13,7 @@ use testkit::{
     wait::eventually,
 };
 use tools::reassignment::{BalancePlan, DrainPlan};
-use tools_common::{
-    error::ErrorKind,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{ErrorKind, Plan as _, Unattended};
 
 use super::{Cluster, MILENA};
 use crate::spawn;

@@ -11,10 +11,7 @@ use tools::{
     quota::{AlterQuotas, Entity, QuotaType, USER},
     reassignment::{BalancePlan, DrainPlan, ReplicasPlan, Wanted},
 };
-use tools_common::{
-    error::ErrorKind,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{ErrorKind, Plan as _, Unattended};
 
 use super::Cluster;
 

@@ -12,12 +12,9 @@ use protocol::{
 };
 use tokio::time::{Instant, sleep};
 use tools_common::{
-    Error,
-    error::{
-        Guard,
-        Operation::{Describe, DescribeConfigs},
-        RequiredAcl, ResultExt as _,
-    },
+    Error, Guard,
+    Operation::{Describe, DescribeConfigs},
+    RequiredAcl, ResultExt as _,
 };
 
 use super::{ClusterSnapshot, Scope, collect::until};

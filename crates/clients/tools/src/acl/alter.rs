@@ -11,12 +11,8 @@ use client::{
 use metadata::authorizer::{EVERYONE, Operation};
 use serde_json::json;
 use tools_common::{
-    Error, ToJson,
-    acl_entry::AclExt as _,
-    error::{RequiredAcl, ResultExt as _},
-    failure::is_denied,
-    human::counted,
-    plan::{Change, Fingerprint, Plan, Progress, Value},
+    AclExt as _, Change, Error, Fingerprint, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value,
+    failure::is_denied, human::counted,
 };
 
 use super::{AclEntry, AclGuard, AclSpec, AclWarning, Principal, list, warning};

@@ -6,7 +6,7 @@ use metadata::{
     image::ReplayError,
 };
 use protocol::types::Uuid;
-use tools_common::error::Guard;
+use tools_common::Guard;
 
 use super::AclEntry;
 

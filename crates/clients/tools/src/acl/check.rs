@@ -5,10 +5,7 @@ use std::{fmt, net::IpAddr};
 use client::Admin;
 use metadata::authorizer::{self, ANY, Asker, Operation, Resource, ResourceKind};
 use serde_json::{Value, json};
-use tools_common::{
-    Error, ToJson,
-    acl_entry::{AclExt as _, host_clause, resource_type_name},
-};
+use tools_common::{AclExt as _, Error, ToJson, host_clause, resource_type_name};
 
 use super::{Access, AclEntry, AclGuard, Host, Principal, authorizer::Authorizer, list};
 

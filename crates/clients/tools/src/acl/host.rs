@@ -3,7 +3,7 @@
 use std::{fmt, net::IpAddr, str::FromStr};
 
 use metadata::{authorizer, network::Network};
-use tools_common::error::Usage;
+use tools_common::Usage;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Host {

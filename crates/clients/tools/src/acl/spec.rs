@@ -4,10 +4,7 @@ use std::fmt;
 
 use client::escape::for_shell;
 use metadata::authorizer::{ANY, CLUSTER, EVERYONE, Operation, PatternType, Permission, Resource, ResourceKind};
-use tools_common::{
-    acl_entry::{AclExt as _, resource_type_name},
-    error::Usage,
-};
+use tools_common::{AclExt as _, Usage, resource_type_name};
 
 use super::{AclEntry, Host};
 

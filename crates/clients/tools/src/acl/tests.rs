@@ -4,7 +4,7 @@ use metadata::authorizer::{
     ResourceKind,
 };
 use serde_json::json;
-use tools_common::{ToJson, acl_entry::AclExt, plan::Plan as _};
+use tools_common::{AclExt, Plan as _, ToJson};
 
 use super::*;
 

@@ -9,7 +9,7 @@ use metadata::{
     metadata_version::MetadataVersion,
 };
 use protocol::types::BrokerId;
-use tools_common::{acl_entry::AclExt as _, human};
+use tools_common::{AclExt as _, human};
 
 use super::{AclEntry, AclGuard, AclSpec, Host, Principal, authorizer::Authorizer};
 

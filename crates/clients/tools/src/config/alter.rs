@@ -10,11 +10,7 @@ use metadata::config::{ConfigDef, def::Mode, suggestion::Suggestion, table};
 use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
-use tools_common::{
-    Error, ToJson,
-    error::{Operation, Usage},
-    plan::{self, Change, Fingerprint, Plan, Progress},
-};
+use tools_common::{Change, Error, Fingerprint, Operation, Plan, Progress, ToJson, Usage, Value as PlanValue, stale};
 
 use super::{baseline::Baseline, explained, is_of_all_brokers, is_secret, label, min_racks};
 use crate::{
@@ -122,7 +118,7 @@ impl AlterPlan {
         self.baseline.verify(admin, &self.resource).await?;
         let now = Box::pin(RetentionPlan::of_change(admin, &self.resource, &self.changes)).await;
         if now.as_ref().map(RetentionPlan::fingerprint) != self.retention().map(RetentionPlan::fingerprint) {
-            return Err(plan::stale("what retention would delete"));
+            return Err(stale("what retention would delete"));
         }
         Ok(())
     }
@@ -152,14 +148,14 @@ impl Plan for AlterPlan {
     }
 }
 
-fn new_value(ConfigChange { name, op, value }: &ConfigChange) -> plan::Value {
+fn new_value(ConfigChange { name, op, value }: &ConfigChange) -> PlanValue {
     let value = value.as_deref().unwrap_or_default();
     match op {
-        ConfigOp::Delete => plan::Value::Unset,
-        _ if is_secret(name, value) => plan::Value::NewSecret,
-        ConfigOp::Set => plan::Value::Text(value.to_owned()),
-        ConfigOp::Append => plan::Value::Text(format!("+ {value}")),
-        ConfigOp::Subtract => plan::Value::Text(format!("- {value}")),
+        ConfigOp::Delete => PlanValue::Unset,
+        _ if is_secret(name, value) => PlanValue::NewSecret,
+        ConfigOp::Set => PlanValue::Text(value.to_owned()),
+        ConfigOp::Append => PlanValue::Text(format!("+ {value}")),
+        ConfigOp::Subtract => PlanValue::Text(format!("- {value}")),
     }
 }
 
@@ -284,7 +280,7 @@ mod tests {
         for name in ["ssl.key.password", "my.plugin.credentials"] {
             for op in [ConfigOp::Set, ConfigOp::Append, ConfigOp::Subtract] {
                 let change = ConfigChange { name: name.to_owned(), op, value: Some("hush".to_owned()) };
-                assert_eq!(new_value(&change), plan::Value::NewSecret);
+                assert_eq!(new_value(&change), PlanValue::NewSecret);
             }
         }
     }

@@ -5,10 +5,7 @@ use client::{
     admin::{ConfigResource, ResourceType},
 };
 use protocol::sorted::SortedMap;
-use tools_common::{
-    Error,
-    plan::{self, TopicIds, Value},
-};
+use tools_common::{Error, TopicIds, Value, stale};
 
 use super::{is_secret, label, own_source};
 
@@ -38,7 +35,7 @@ impl Baseline {
         let names = self.values.keys().map(String::as_str).collect::<Vec<_>>();
         let now = own_values(admin, resource, &names).await?;
         match names.into_iter().find(|name| now.get(*name) != self.values.get(*name)) {
-            Some(name) => Err(plan::stale(format!("{name} of {}", label(resource)))),
+            Some(name) => Err(stale(format!("{name} of {}", label(resource)))),
             None => Ok(()),
         }
     }

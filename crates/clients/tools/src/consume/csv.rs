@@ -6,7 +6,7 @@ use std::{
 };
 
 use client::{consumer::ConsumedRecord, escape, instant, search::readable_json};
-use tools_common::data_type::hex;
+use tools_common::hex;
 
 /// Without the byte-order mark, Excel assumes a legacy encoding.
 pub(super) const HEADER: &str = "\u{feff}topic,partition,offset,timestamp,key,value,headers\r\n";

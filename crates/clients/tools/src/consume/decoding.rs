@@ -6,7 +6,7 @@ use client::consumer::ConsumedRecord;
 use registry::codec::Decoded;
 use schema::{framing::SchemaId, json::write_text};
 use tools_common::{
-    data_type::{DataType, RecordTypes},
+    DataType, RecordTypes,
     schemas::{Decoder, Part},
 };
 

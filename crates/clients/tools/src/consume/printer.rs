@@ -14,7 +14,7 @@ use client::{
 use schema::json::escaped_len;
 use serde_json::Value;
 use tools_common::{
-    data_type::RecordTypes,
+    RecordTypes,
     schemas::{Decoder, SchemaError},
 };
 

@@ -15,7 +15,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{Offset, TopicPartition, Uuid},
 };
-use tools_common::{error::Usage, human};
+use tools_common::{Usage, human};
 
 use super::{
     End, LOOK_INTERVAL, POLL, Printer, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated,

@@ -1,11 +1,7 @@
 //! The topics to read: by name, or by regular expression.
 
 use client::{Cluster, cluster::Topic};
-use tools_common::{
-    Error,
-    error::{Activity, RequiredAcl, Usage},
-    failure::LOOKUP_TIMEOUT,
-};
+use tools_common::{Activity, Error, RequiredAcl, Usage, failure::LOOKUP_TIMEOUT};
 
 use super::{LOOK_INTERVAL, ReadError};
 use crate::pattern::Pattern;

@@ -15,9 +15,7 @@ use health::Brokers;
 use protocol::types::{BrokerId, Uuid};
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, ResultExt as _},
-    plan::{self, Change, Plan, Progress},
+    Change, Error, Operation, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value as PlanValue, cancellable,
 };
 
 use super::{QuorumGuard, endpoints, is_dynamic, quorum, time_of};
@@ -145,7 +143,7 @@ impl Plan for &mut VoterPlan {
 
     fn changes(&self) -> Vec<Change> {
         let directory = |step: &Option<Step>| {
-            step.as_ref().map_or(plan::Value::None, |step| plan::Value::Text(step.directory_id.to_string()))
+            step.as_ref().map_or(PlanValue::None, |step| PlanValue::Text(step.directory_id.to_string()))
         };
         let (old, new) = (directory(&self.removal), directory(&self.addition));
         (old != new).then(|| Change::new(format!("voter {}", self.id), old, new)).into_iter().collect()
@@ -153,7 +151,7 @@ impl Plan for &mut VoterPlan {
 
     /// The steps say what was done, also after an error.
     async fn apply(self, admin: &Admin, progress: &dyn Progress<Infallible>) -> Result<(), Error> {
-        plan::cancellable(progress, self.change_voters(admin)).await.requires([RequiredAcl::cluster(Operation::Alter)])
+        cancellable(progress, self.change_voters(admin)).await.requires([RequiredAcl::cluster(Operation::Alter)])
     }
 }
 

@@ -2,7 +2,7 @@
 
 use health::DiskTrouble;
 use protocol::types::BrokerId;
-use tools_common::error::Guard;
+use tools_common::Guard;
 
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumGuard {

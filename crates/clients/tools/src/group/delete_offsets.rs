@@ -6,9 +6,7 @@ use client::Admin;
 use protocol::types::{Offset, TopicPartition};
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    plan::{self, Change, Plan, Progress},
+    Change, Error, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson, Value as PlanValue, stale,
 };
 
 use super::{GroupGuard, is_share, positions};
@@ -59,7 +57,7 @@ impl DeleteOffsetsPlan {
         // A share group loses the offsets of the whole topic, so a new partition matters too.
         now.offsets.retain(|(index, _)| self.is_share || self.offsets.binary_search_by_key(index, |one| one.0).is_ok());
         if (&now.offsets, now.is_share) != (&self.offsets, self.is_share) {
-            return Err(plan::stale(format!("an offset of group '{}' in topic '{}'", self.group, self.topic)));
+            return Err(stale(format!("an offset of group '{}' in topic '{}'", self.group, self.topic)));
         }
         Ok(())
     }
@@ -72,7 +70,7 @@ impl Plan for &mut DeleteOffsetsPlan {
 
     fn changes(&self) -> Vec<Change> {
         let change = |&(index, offset): &(i32, Offset)| {
-            Change::new(TopicPartition::new(self.topic.as_str(), index), offset.into(), plan::Value::None)
+            Change::new(TopicPartition::new(self.topic.as_str(), index), offset.into(), PlanValue::None)
         };
         self.offsets.iter().map(change).collect()
     }

@@ -22,7 +22,7 @@ use protocol::{
     types::TopicPartition,
 };
 use tokio::time::Instant;
-use tools_common::{Error, error::Resource, hidden};
+use tools_common::{Error, Resource, may_hide_topics};
 
 use super::{GroupGuard, GroupReport, PartitionReport, is_share};
 use crate::{offsets, transaction};
@@ -147,7 +147,7 @@ impl GroupReport {
 }
 
 pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, Error> {
-    describe_one_of_many(admin, id, hidden::may_hide_topics(admin).await).await
+    describe_one_of_many(admin, id, may_hide_topics(admin).await).await
 }
 
 /// The same for a caller that knows already whether ACLs may hide topics.

@@ -2,7 +2,7 @@
 
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{ErrorCode, types::TopicPartition};
-use tools_common::error::Guard;
+use tools_common::Guard;
 
 #[derive(Debug, thiserror::Error)]
 pub enum GroupGuard {

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use protocol::types::{Offset, TopicPartition};
 use serde_json::Value;
-use tools_common::{error::Usage, small_file};
+use tools_common::{Usage, small_file};
 
 use crate::offsets::PartitionOffsets;
 

@@ -9,11 +9,8 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    failure::LOOKUP_TIMEOUT,
-    hidden::may_hide_topics,
-    plan::{self, Change, Fingerprint, Plan, Progress, TopicIds},
+    Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson, TopicIds,
+    Value as PlanValue, failure::LOOKUP_TIMEOUT, may_hide_topics,
 };
 
 use super::{GroupGuard, is_share, positions};
@@ -213,8 +210,8 @@ impl Plan for ResetPlan {
 
     fn changes(&self) -> Vec<Change> {
         let change = |one: &Move| {
-            let new = plan::Value::Offset { offset: one.to, lag: Some(one.lag) };
-            Change::new(&one.partition, one.from.map_or(plan::Value::None, Into::into), new)
+            let new = PlanValue::Offset { offset: one.to, lag: Some(one.lag) };
+            Change::new(&one.partition, one.from.map_or(PlanValue::None, Into::into), new)
         };
         self.moves.iter().map(change).collect()
     }

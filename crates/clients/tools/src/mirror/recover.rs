@@ -12,11 +12,7 @@ use protocol::{
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
-use tools_common::{
-    Error, ToJson,
-    error::{Resource, ResultExt as _},
-    plan::{self, Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, Resource, ResultExt as _, ToJson, Value, cancellable, stale};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
@@ -208,7 +204,7 @@ impl RecoverPlan {
         let has_lost_source =
             mirror.select(self.patterns.as_ref())?.iter().flat_map(|topic| &topic.partitions).any(is_outdated);
         if has_lost_source || (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
-            return Err(plan::stale(format!("mirror '{name}'")));
+            return Err(stale(format!("mirror '{name}'")));
         }
         // Lowered first: an offset beyond the cut would skip the records that are copied there next.
         self.groups = groups_to_lower(admin, &self.cuts).await?;
@@ -308,7 +304,7 @@ impl Plan for &mut RecoverPlan {
     }
 
     async fn apply(self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
-        plan::cancellable(progress, self.recover(admin, progress)).await
+        cancellable(progress, self.recover(admin, progress)).await
     }
 }
 

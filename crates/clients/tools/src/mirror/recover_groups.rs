@@ -10,10 +10,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition},
 };
-use tools_common::{
-    Error,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-};
+use tools_common::{Error, Operation, RequiredAcl, Resource, ResultExt as _};
 
 use super::{MirrorGuard, recover::Cut};
 use crate::group;

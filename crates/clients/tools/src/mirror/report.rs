@@ -14,11 +14,7 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncFault, SyncStatus},
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
-use tools_common::{
-    Error, List,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    human,
-};
+use tools_common::{Error, List, Operation, RequiredAcl, Resource, ResultExt as _, human};
 
 use super::{MirrorGuard, cluster_defaults};
 

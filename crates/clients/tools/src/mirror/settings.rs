@@ -10,11 +10,7 @@ use metadata::mirror::{MirrorConfig, Phase, TopicMirror, config_name, keys};
 use protocol::sorted::SortedMap;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
-use tools_common::{
-    Error, ToJson,
-    error::{ResultExt as _, Usage},
-    plan::{Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Usage, Value};
 
 use super::{
     Mirror, MirrorGuard, acls_to_change, cluster_defaults, config_change,

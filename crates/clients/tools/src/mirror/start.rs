@@ -5,11 +5,7 @@ use std::{convert::Infallible, time::Duration};
 use client::Admin;
 use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, config_name, keys};
 use serde_json::{Value as Json, json};
-use tools_common::{
-    Error, ToJson,
-    error::ResultExt as _,
-    plan::{self, Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
 
 use super::{
     MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
@@ -86,7 +82,7 @@ impl Plan for &mut StartPlan {
     }
 
     async fn apply(self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
-        plan::cancellable(progress, self.start(admin, progress)).await
+        cancellable(progress, self.start(admin, progress)).await
     }
 }
 

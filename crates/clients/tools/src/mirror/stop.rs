@@ -14,10 +14,7 @@ use protocol::{
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
-use tools_common::{
-    Error, ToJson,
-    plan::{self, Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, ToJson, Value, cancellable};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
@@ -287,7 +284,7 @@ impl Plan for &mut StopPlan {
     }
 
     async fn apply(self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
-        plan::cancellable(progress, self.stop(admin, progress)).await
+        cancellable(progress, self.stop(admin, progress)).await
     }
 }
 

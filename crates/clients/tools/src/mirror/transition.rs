@@ -9,12 +9,7 @@ use client::{
 use metadata::mirror::{Patterns, Phase, TOPIC_CONFIG, TopicMirror, TopicState};
 use protocol::sorted::{SortedMap, SortedSet};
 use tokio::time::{Instant, sleep};
-use tools_common::{
-    Error,
-    error::{Resource, ResultExt as _},
-    human,
-    plan::Progress,
-};
+use tools_common::{Error, Progress, Resource, ResultExt as _, human};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, acls_to_change, cluster_defaults, config_change, phase_change,

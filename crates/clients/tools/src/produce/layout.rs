@@ -4,8 +4,7 @@ use std::str::FromStr;
 
 use client::producer::NewRecord;
 use tools_common::{
-    data_type::DataType,
-    error::Usage,
+    DataType, Usage,
     schemas::{Encoder, Part},
 };
 

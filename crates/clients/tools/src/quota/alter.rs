@@ -9,10 +9,7 @@ use metadata::{
 };
 use serde_json::json;
 use tools_common::{
-    Error, ToJson,
-    error::{Guard, RequiredAcl, ResultExt as _},
-    failure::is_denied,
-    plan::{Change, Plan, Progress, Value},
+    Change, Error, Guard, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value, failure::is_denied,
 };
 
 use super::{Entity, IP, QuotaType, amount, entity_json, format_limit, image};

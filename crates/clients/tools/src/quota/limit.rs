@@ -1,6 +1,6 @@
 //! Quota limits in the notation of command options and form fields.
 
-use tools_common::{error::Usage, units};
+use tools_common::{Usage, units};
 
 use super::QuotaType;
 

@@ -6,10 +6,7 @@ use client::Admin;
 use metadata::balance::{self, Disk, Load, Plan as Moves, Role};
 use protocol::{sorted::SortedSet, types::BrokerId};
 use tokio::time::Instant;
-use tools_common::{
-    Error,
-    plan::{Change, Fingerprint, Plan, Progress},
-};
+use tools_common::{Change, Error, Fingerprint, Plan, Progress};
 
 use super::{
     Event, Moved, Warning,

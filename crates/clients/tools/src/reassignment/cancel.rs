@@ -11,7 +11,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{Error, plan::Progress};
+use tools_common::{Error, Progress};
 
 use super::{
     CancelFailure, Event, ReassignmentGuard, Warning, log_dirs::is_replica_gone, snapshot::Snapshot, throttle,

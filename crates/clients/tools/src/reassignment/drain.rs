@@ -13,10 +13,7 @@ use protocol::{
     sorted::SortedSet,
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{
-    Error,
-    plan::{Change, Fingerprint, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Fingerprint, Plan, Progress, Value};
 
 use super::{
     Estimate, Event, Moved, ReassignmentGuard, Warning, cordon,

@@ -14,7 +14,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::Instant;
-use tools_common::{Error, plan::Progress};
+use tools_common::{Error, Progress};
 
 use super::{
     Event, MoveFailure, Moved, RETRY_TIMEOUT, ReassignmentGuard, STALL_TIMEOUT, Warning,

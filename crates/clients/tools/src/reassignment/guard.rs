@@ -9,7 +9,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{Error, error::Guard, human};
+use tools_common::{Error, Guard, human};
 
 use super::{
     STALL_TIMEOUT, StallCause, StaticCordon,

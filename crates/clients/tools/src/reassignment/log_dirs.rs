@@ -16,7 +16,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{Error, plan::Progress};
+use tools_common::{Error, Progress};
 
 use super::{
     Event, Moved, ReassignmentGuard, Warning, log_dir_path,

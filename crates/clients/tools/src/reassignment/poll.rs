@@ -7,7 +7,7 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},
 };
-use tools_common::{Error, plan::Progress};
+use tools_common::{Error, Progress};
 
 use super::{Event, RETRY_TIMEOUT, ReassignmentGuard};
 

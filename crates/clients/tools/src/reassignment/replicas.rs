@@ -17,12 +17,7 @@ use protocol::{
     types::{BrokerId, TopicPartition, Uuid},
 };
 use tokio::time::Instant;
-use tools_common::{
-    Error,
-    error::{Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, Resource, ResultExt as _, Value, human, stale};
 
 pub use self::guard::{ReplicasGuard, ReplicasWarning};
 use self::integrity::Integrity;
@@ -169,10 +164,10 @@ impl ReplicasPlan {
     pub async fn verify(&self, admin: &Admin) -> Result<(), Error> {
         let (topic, resource) = (select_one(admin, &self.topic, &[]).await?, Resource::topic(&self.topic));
         if topic.id != self.topic_id {
-            return Err(plan::stale(format!("the ID of {resource}")));
+            return Err(stale(format!("the ID of {resource}")));
         }
         if min_isr(admin, &self.topic).await? != self.min_isr {
-            return Err(plan::stale(format!("min.insync.replicas of {resource}")));
+            return Err(stale(format!("min.insync.replicas of {resource}")));
         }
         let Some(Execution { snapshot, .. }) = &self.execution else { return Ok(()) };
         let shrinking = self.moves.changes.values().filter(|one| one.from.iter().any(|id| !one.to.contains(id)));

@@ -14,7 +14,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{Error, hidden::may_hide_topics};
+use tools_common::{Error, may_hide_topics};
 
 use super::{ReassignmentGuard, Warning, throttle};
 

@@ -5,10 +5,7 @@ use std::fmt;
 use client::escape::for_shell;
 use metadata::balance::Load;
 use protocol::types::BrokerId;
-use tools_common::{
-    human,
-    plan::{Change, Value},
-};
+use tools_common::{Change, Value, human};
 
 use super::{
     ActiveMoves, BalancePlan, BalanceProposal, Balanced, BrokerLoad, Cancelled, Destination, DirDrained, DrainDirPlan,

@@ -3,10 +3,7 @@ use std::{pin::Pin, sync::mpsc, time::Duration};
 use metadata::balance::{Broker, Cluster, Partition, Plan as Moves, Role, drain::Refusal};
 use protocol::types::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
-use tools_common::{
-    error::ErrorKind,
-    plan::{Fingerprint, Progress, Unattended},
-};
+use tools_common::{ErrorKind, Fingerprint, Progress, Unattended};
 
 use super::{
     Event, RETRY_TIMEOUT, ReassignmentGuard, STALL_TIMEOUT, StallCause,

@@ -4,11 +4,7 @@ use std::convert::Infallible;
 
 use client::Admin;
 use protocol::types::BrokerId;
-use tools_common::{
-    Error,
-    error::ResultExt as _,
-    plan::{Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, Value};
 
 use super::{Event, ReassignmentGuard, StaticCordon, Warning, cordon, log_dirs::LogDirs, with_acls};
 

@@ -5,11 +5,7 @@ use std::{convert::Infallible, time::Duration};
 use client::{Admin, admin::AdminError};
 use protocol::{ErrorCode, types::BrokerId};
 use tokio::time::{Instant, sleep};
-use tools_common::{
-    Error,
-    error::{Operation, RequiredAcl, ResultExt as _},
-    plan::{Change, Plan, Progress, Value},
-};
+use tools_common::{Change, Error, Operation, Plan, Progress, RequiredAcl, ResultExt as _, Value};
 
 use super::{Event, ReassignmentGuard, Warning, cordon, snapshot::Snapshot};
 

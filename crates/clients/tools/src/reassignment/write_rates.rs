@@ -15,7 +15,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp, TopicPartition},
 };
-use tools_common::plan::Progress;
+use tools_common::Progress;
 
 use super::{Event, Warning, snapshot::Snapshot};
 

@@ -15,7 +15,7 @@ use protocol::{
     status::Sections,
     types::BrokerId,
 };
-use tools_common::{hidden, human};
+use tools_common::{human, may_hide_topics};
 
 use super::{Grace, RetentionPlan, TopicLoss, step};
 
@@ -155,7 +155,7 @@ pub(super) async fn tightened(
     if unreadable_topics > 0 {
         plan.unknown.push(format!("cannot read the configs of {}", human::counted(unreadable_topics, "topic")));
     }
-    if !is_topic && hidden::may_hide_topics(admin).await {
+    if !is_topic && may_hide_topics(admin).await {
         plan.unknown.push("ACLs may hide topics from this user".to_owned());
     }
     Ok(plan)

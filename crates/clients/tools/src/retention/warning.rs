@@ -3,7 +3,7 @@
 use std::fmt;
 
 use protocol::sorted::SortedSet;
-use tools_common::{human, plan::Fingerprint};
+use tools_common::{Fingerprint, human};
 
 use super::{Grace, RetentionPlan, RetentionPolicy, TopicLoss};
 

@@ -10,10 +10,8 @@ use metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STAT
 use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Fingerprint, Plan, Progress},
+    Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson,
+    Value as PlanValue, human, stale,
 };
 
 use super::{TopicGuard, select_one};
@@ -97,7 +95,7 @@ impl AlterPlan {
         if let Some(old) = self.old_partitions
             && select_one(admin, name, &[]).await?.partitions.len() != old
         {
-            return Err(plan::stale(format!("the partition count of topic '{name}'")));
+            return Err(stale(format!("the partition count of topic '{name}'")));
         }
         self.configs.verify(admin).await
     }
@@ -109,8 +107,8 @@ impl Plan for AlterPlan {
     type Outcome = Altered;
 
     fn changes(&self) -> Vec<Change> {
-        let old = self.old_partitions.map_or(plan::Value::Unknown, |count| plan::Value::Count(count as i64));
-        let partitions = self.partitions.map(|count| Change::new("partitions", old, plan::Value::Count(count.into())));
+        let old = self.old_partitions.map_or(PlanValue::Unknown, |count| PlanValue::Count(count as i64));
+        let partitions = self.partitions.map(|count| Change::new("partitions", old, PlanValue::Count(count.into())));
         partitions.into_iter().chain(self.configs.changes()).collect()
     }
 

@@ -9,10 +9,8 @@ use client::{
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 use tools_common::{
-    Error, List, ToJson,
-    error::{Activity, Batch, BatchError, Operation, RequiredAcl, Resource},
-    human,
-    plan::{self, Change, Plan, Progress},
+    Activity, Batch, BatchError, Change, Error, List, Operation, Plan, Progress, RequiredAcl, Resource, ToJson,
+    Value as PlanValue, human,
 };
 
 use crate::{config::min_racks, tiered_storage};
@@ -50,7 +48,7 @@ impl Plan for CreatePlan {
     type Outcome = Batch<Creation>;
 
     fn changes(&self) -> Vec<Change> {
-        self.topics.iter().map(|new| Change::new(&new.name, plan::Value::None, plan::Value::State("created"))).collect()
+        self.topics.iter().map(|new| Change::new(&new.name, PlanValue::None, PlanValue::State("created"))).collect()
     }
 
     async fn apply(self, admin: &Admin, _: &dyn Progress<Infallible>) -> Result<Batch<Creation>, Error> {

@@ -4,11 +4,7 @@ use std::{convert::Infallible, fmt};
 
 use client::Admin;
 use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use tools_common::{
-    Error,
-    error::Batch,
-    plan::{Change, Fingerprint, Plan, Progress, TopicIds, Value},
-};
+use tools_common::{Batch, Change, Error, Fingerprint, Plan, Progress, TopicIds, Value};
 
 use super::TopicListing;
 use crate::deletion::{DeletePlan, Deletion};

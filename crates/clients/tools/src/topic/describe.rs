@@ -18,10 +18,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use tools_common::{
-    Error, List, ToJson,
-    error::{Operation, RequiredAcl, ResultExt as _},
-};
+use tools_common::{Error, List, Operation, RequiredAcl, ResultExt as _, ToJson};
 
 use super::replication_factor;
 use crate::{offsets, tiered_storage};
@@ -117,7 +114,7 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
 }
 
 async fn describe_topics(admin: &Admin, names: &[&str]) -> Result<List<TopicDescription>, AdminError> {
-    let may_hide = if names.is_empty() { Some(tools_common::hidden::may_hide_topics(admin).await) } else { None };
+    let may_hide = if names.is_empty() { Some(tools_common::may_hide_topics(admin).await) } else { None };
     let topics = find(admin, names).await?;
     let nodes = admin.describe_cluster().await?.nodes;
     let mut brokers = Brokers::of(&nodes, instant::now());

@@ -17,10 +17,8 @@ use protocol::{
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Fingerprint, Plan, Progress, Value},
+    Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson, Value,
+    cancellable, human,
 };
 
 use super::{TopicGuard, select::select_one};
@@ -325,7 +323,7 @@ impl Plan for &mut DiscardPlan {
 
     /// Succeeds once no replica reports these offsets any longer. The losses say what was done, at any time.
     async fn apply(self, admin: &Admin, progress: &dyn Progress<ReplicasLeft>) -> Result<(), Error> {
-        plan::cancellable(progress, self.discard(admin, progress)).await.requires(acls(&self.topic))
+        cancellable(progress, self.discard(admin, progress)).await.requires(acls(&self.topic))
     }
 }
 

@@ -18,10 +18,8 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, ResultExt as _},
-    hidden::may_hide_topics,
-    plan::{self, Change, Plan, Progress},
+    Change, Error, Operation, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value as PlanValue, cancellable,
+    may_hide_topics,
 };
 
 use super::{
@@ -319,8 +317,8 @@ impl Plan for &mut ElectPlan {
 
     fn changes(&self) -> Vec<Change> {
         let change = |election: &Election| {
-            let old = election.old_leader.map_or(plan::Value::None, |id| plan::Value::Brokers(vec![id]));
-            Change::new(&election.partition, old, plan::Value::Brokers(election.candidates.clone()))
+            let old = election.old_leader.map_or(PlanValue::None, |id| PlanValue::Brokers(vec![id]));
+            Change::new(&election.partition, old, PlanValue::Brokers(election.candidates.clone()))
         };
         self.planned().map(change).collect()
     }
@@ -331,7 +329,7 @@ impl Plan for &mut ElectPlan {
 
     /// Waits until the brokers report the new leaders. Each election has its own outcome, also after an error.
     async fn apply(self, admin: &Admin, progress: &dyn Progress<Infallible>) -> Result<(), Error> {
-        plan::cancellable(progress, self.elect(admin)).await.requires(self.acls.clone())
+        cancellable(progress, self.elect(admin)).await.requires(self.acls.clone())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use health::DiscardObstacle;
 use protocol::types::{BrokerId, Offset};
-use tools_common::{error::Guard, human};
+use tools_common::{Guard, human};
 
 /// A message that does not name the topic follows its name.
 #[derive(Debug, thiserror::Error)]

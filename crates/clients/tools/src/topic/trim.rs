@@ -20,10 +20,8 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
+    Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson, cancellable,
     human,
-    plan::{self, Change, Fingerprint, Plan, Progress},
 };
 
 use super::{
@@ -268,7 +266,7 @@ impl Plan for &mut TrimPlan {
 
     /// Sends no more requests once a partition fails. The cuts say what was done, at any time.
     async fn apply(self, admin: &Admin, progress: &dyn Progress<PartitionsLeft>) -> Result<(), Error> {
-        plan::cancellable(progress, self.delete_records(admin, progress)).await.requires(acls(&self.topic))
+        cancellable(progress, self.delete_records(admin, progress)).await.requires(acls(&self.topic))
     }
 }
 

@@ -15,10 +15,8 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, Resource, ResultExt as _},
-    human,
-    plan::{self, Change, Fingerprint, Plan, Progress},
+    Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson,
+    Value as PlanValue, human, stale,
 };
 
 use super::{
@@ -51,7 +49,7 @@ impl Plan for TerminatePlan {
 
     fn changes(&self) -> Vec<Change> {
         let since = self.0.started.map(|at| format!(" since {}", instant::show(at))).unwrap_or_default();
-        let (old, new) = (plan::Value::Text(format!("open{since}")), plan::Value::State(Decision::Abort.done()));
+        let (old, new) = (PlanValue::Text(format!("open{since}")), PlanValue::State(Decision::Abort.done()));
         vec![Change::new(&self.0.id, old, new)]
     }
 
@@ -154,7 +152,7 @@ impl Plan for EndPlan {
     fn changes(&self) -> Vec<Change> {
         let Ended { open, decision } = &self.0;
         let subject = format!("in {} at offset {}", open.partition, open.start);
-        vec![Change::new(subject, plan::Value::State("hanging"), plan::Value::State(decision.done()))]
+        vec![Change::new(subject, PlanValue::State("hanging"), PlanValue::State(decision.done()))]
     }
 
     fn fingerprint(&self) -> Fingerprint {
@@ -168,7 +166,7 @@ impl Plan for EndPlan {
         let topic = crate::topic::select_one(admin, &partition.topic, &[partition.partition]).await?;
         let now = admin.open_transactions(&[topic]).await?;
         if !now.iter().any(|open| (open.start, open.producer_id) == (*start, *producer_id)) {
-            return Err(plan::stale(format!("the open transaction in {partition}")));
+            return Err(stale(format!("the open transaction in {partition}")));
         }
         admin.end_transaction(&self.0.open, self.0.decision == Decision::Commit).await.requires(acls)?;
         Ok(self.0)

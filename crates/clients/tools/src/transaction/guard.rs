@@ -2,7 +2,7 @@
 
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::types::{Offset, TopicPartition};
-use tools_common::error::Guard;
+use tools_common::Guard;
 
 use super::{Decision, Doubt};
 

@@ -12,10 +12,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 use tools_common::{
-    Error, ToJson,
-    error::{Operation, RequiredAcl, ResultExt as _},
-    failure::is_denied,
-    hidden,
+    Error, Operation, RequiredAcl, ResultExt as _, ToJson, check_transactions, failure::is_denied, may_hide_topics,
 };
 
 use super::decision::{Decision, decisions};
@@ -131,7 +128,7 @@ async fn check_sight(admin: &Admin) -> Result<bool, AdminError> {
         return Ok(false);
     }
     admin.check_sight_of_transactions().await?;
-    hidden::check_transactions(admin).await.map(|()| true)
+    check_transactions(admin).await.map(|()| true)
 }
 
 /// The matching open transactions in these topics, without decisions. The coordinators are asked after the leaders, and
@@ -141,7 +138,7 @@ pub(super) async fn find_where(
     topics: &[&str],
     matches: impl Fn(&OpenTransaction) -> bool,
 ) -> Result<OpenTransactions, AdminError> {
-    let may_hide_topics = topics.is_empty() && hidden::may_hide_topics(admin).await;
+    let may_hide_topics = topics.is_empty() && may_hide_topics(admin).await;
     let topics = admin.topics((!topics.is_empty()).then_some(topics)).await?;
     let leaderless = topics.iter().flat_map(|topic| {
         let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none());

@@ -6,7 +6,7 @@ use tools::{
     config::{self, Selection},
     group, topic, transaction,
 };
-use tools_common::{Error, ToJson, error::ErrorKind, failure::Failure, schemas};
+use tools_common::{Error, ErrorKind, ToJson, failure::Failure, schemas};
 
 use crate::{site::Visit, state::State};
 

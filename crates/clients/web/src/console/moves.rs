@@ -9,10 +9,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tools::reassignment::{Event, Status, Summary, check_may_cancel};
-use tools_common::{
-    human,
-    plan::{Plan, Progress},
-};
+use tools_common::{Plan, Progress, human};
 
 use super::{
     forms::{self, FormError, Rejection},

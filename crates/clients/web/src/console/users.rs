@@ -10,7 +10,7 @@ use tools::{
     acl::{AclEntry, Principal, USER_PREFIX},
     quota::{self, Entity, Quota, USER},
 };
-use tools_common::{acl_entry::AclExt as _, failure::is_denied};
+use tools_common::{AclExt as _, failure::is_denied};
 
 use super::{
     Failure, Page, action, count, heading,

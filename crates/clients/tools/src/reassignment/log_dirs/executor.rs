@@ -12,7 +12,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::Instant;
-use tools_common::{Error, plan::Progress};
+use tools_common::{Error, Progress};
 
 use super::{LogDirs, is_replica_gone};
 use crate::reassignment::{

@@ -2,7 +2,7 @@
 
 use health::{NewLeaderWarning, Unverified, log_faults::SEE_DESCRIBE};
 use protocol::types::{BrokerId, TopicPartition};
-use tools_common::{error::Guard, human::ranges};
+use tools_common::{Guard, human::ranges};
 
 use crate::reassignment::{
     ReassignmentGuard,

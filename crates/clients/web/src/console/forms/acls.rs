@@ -2,7 +2,7 @@
 
 use metadata::authorizer::{Operation, ResourceKind};
 use tools::acl::{self, Access, AclSpec, AddAcls, Principal, RemoveAcls};
-use tools_common::acl_entry::AclExt;
+use tools_common::AclExt;
 
 use super::{
     CommandLine, Done, Form, FormError, Proposal, connect,

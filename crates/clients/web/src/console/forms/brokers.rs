@@ -2,7 +2,7 @@
 
 use protocol::types::BrokerId;
 use tools::reassignment::{BalancePlan, DrainPlan, Event, Summary, UncordonPlan, cancel_all, parse_rate};
-use tools_common::plan::Plan;
+use tools_common::Plan;
 
 use super::{
     CommandLine, Done, Form, FormError, Kind, Preview, Proposal, connect,

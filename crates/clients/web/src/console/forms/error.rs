@@ -2,7 +2,7 @@
 
 use client::{Cluster, admin::AdminError, cluster::ClusterError};
 use tools_common::{
-    error::{ErrorKind, Usage},
+    ErrorKind, Usage,
     failure::{self, Failure},
 };
 

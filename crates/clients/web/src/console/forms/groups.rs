@@ -2,10 +2,7 @@
 
 use health::group_progress::Activity;
 use tools::{deletion::DeletePlan, group};
-use tools_common::{
-    human,
-    plan::{Change, Fingerprint, Value},
-};
+use tools_common::{Change, Fingerprint, Value, human};
 
 use super::{CommandLine, Done, Form, FormError, Preview, Proposal, connect, wrong};
 use crate::{html, html::link, site::Visit};

@@ -3,7 +3,7 @@
 use client::instant;
 use protocol::{sorted::SortedSet, types::Offset};
 use tools::group::reset_offsets::{ResetPlan, Scope, Target};
-use tools_common::plan::{Change, Plan as _};
+use tools_common::{Change, Plan as _};
 
 use super::{
     CommandLine, Done, Form, FormError, Proposal, connect,

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use client::{Admin, escape};
 use serde_json::Value;
-use tools_common::plan::{Change, Fingerprint, Plan, Unattended};
+use tools_common::{Change, Fingerprint, Plan, Unattended};
 
 use super::{CommandLine, FormError};
 use crate::{

@@ -7,7 +7,7 @@ use http::Status;
 use registry::codec::{Encoder, Framed, Known, Part};
 use tokio::time::timeout;
 use tools::tombstone::{self, Placement};
-use tools_common::{data_type::DataType, human};
+use tools_common::{DataType, human};
 
 use super::{
     Done, Failure, Form, FormError, Preview, Proposal, Rejection, connect,

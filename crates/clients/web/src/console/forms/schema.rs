@@ -2,7 +2,7 @@
 
 use registry::ApiError;
 use serde_json::{Value, json};
-use tools_common::plan::{self, Change, Fingerprint};
+use tools_common::{Change, Fingerprint, Value as PlanValue};
 
 use super::{
     CommandLine, Done, Failure, Form, FormError, Preview, Proposal, Rejection,
@@ -47,7 +47,7 @@ pub(super) async fn add<'a>(visit: &'a Visit, input: &Input) -> Result<Proposal<
         _ => "proto",
     };
     let (old, new) = (latest.version().into(), "this schema (compatible)");
-    let changes = vec![Change::new("latest version", plan::Value::Count(old), plan::Value::State(new))];
+    let changes = vec![Change::new("latest version", PlanValue::Count(old), PlanValue::State(new))];
     // A deleted and recreated subject can have the same version number.
     let fingerprint = Fingerprint::of(&(&changes, latest.id(), &schema));
     let proposal = Proposal::custom(Preview { changes, warnings: Vec::new(), fingerprint }, async move {

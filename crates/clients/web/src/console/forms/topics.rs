@@ -6,10 +6,7 @@ use client::{
 };
 use health::Total;
 use tools::topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan};
-use tools_common::{
-    config_units, human,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{Plan as _, Unattended, config_units, human};
 
 use super::{
     CommandLine, Done, Failure, Form, FormError, Preview, Proposal, configs, connect,

@@ -2,11 +2,7 @@
 
 use protocol::types::Offset;
 use tools::topic::trim::{Before, TrimPlan};
-use tools_common::{
-    error::ResultExt as _,
-    human,
-    plan::{Plan as _, Unattended},
-};
+use tools_common::{Plan as _, ResultExt as _, Unattended, human};
 
 use super::{CommandLine, Done, Failure, Form, FormError, Input, Preview, Proposal, connect, topics, wrong};
 use crate::{html, site::Visit};

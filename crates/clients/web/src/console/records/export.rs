@@ -7,7 +7,7 @@ use http::{Request, Response, Status};
 use registry::codec::Decoder;
 use tokio::time::timeout;
 use tools::consume::Printer;
-use tools_common::data_type::RecordTypes;
+use tools_common::RecordTypes;
 
 use super::{
     BUSY,

@@ -14,7 +14,7 @@ use protocol::{
     types::{Timestamp, TopicPartition},
 };
 use tokio::sync::mpsc;
-use tools_common::{data_type::DataType, schemas::Filter};
+use tools_common::{DataType, schemas::Filter};
 
 use super::{NEWEST, types};
 use crate::{

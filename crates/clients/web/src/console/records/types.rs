@@ -1,7 +1,7 @@
 //! The types in which pages show keys and values, such as `long`.
 
 use http::Request;
-use tools_common::data_type::DataType;
+use tools_common::DataType;
 
 use crate::{html, html::Html};
 
