@@ -225,10 +225,6 @@ impl Error {
         self.0.resource.as_ref()
     }
 
-    pub(crate) fn may_have_applied(&self) -> bool {
-        self.0.may_have_applied || matches!(&self.0.source, Source::Registry(error) if error.may_have_applied)
-    }
-
     #[must_use]
     pub fn is_denied(&self) -> bool {
         self.kind() == ErrorKind::Denied

@@ -16,11 +16,6 @@ use super::{OpenPartition, Partition, PartitionEffects};
 use crate::log_manager::dirty_partitions::Task;
 
 impl Partition {
-    /// Whether records need a sync before they count.
-    pub(crate) fn wants_sync(&self) -> bool {
-        self.lock_log().role.wants_sync()
-    }
-
     /// Call this every second while the partition is scheduled for [`Task::Flush`]. Returns whether a sync is due: for
     /// a checkpoint, by `flush.ms`, or because records need it to count.
     #[must_use]
