@@ -25,7 +25,12 @@ use crate::node::Node;
 macro_rules! handlers {
     ($($(#[$doc:meta])* $name:ident: $request:ident => $response:ident, $read:ident, $write:expr;)*) => {$(
         $(#[$doc])*
-        pub(crate) fn $name(node: &Node, cx: &RequestContext<'_>, request: $request<'_>, now: Now) -> Reply<$response<'static>> {
+        pub(crate) fn $name(
+            node: &Node,
+            cx: &RequestContext<'_>,
+            request: $request<'_>,
+            now: Now,
+        ) -> Reply<$response<'static>> {
             let request = match node.quorum.local_replica().$read(&request) {
                 Ok(request) => request,
                 Err(refusal) => return refusal.into(),

@@ -86,9 +86,9 @@ impl Authorizer {
         };
         (!voters.is_empty()).then(|| {
             format!(
-                "super.users lacks {}, whose election requests this controller rejects: its metadata log is incomplete, or \
-                 does not grant ClusterAction to that principal. If your controllers authenticate as that principal and \
-                 elect no leader, set this on each of them{caution}: super.users={line}",
+                "super.users lacks {}, whose election requests this controller rejects: its metadata log is \
+                 incomplete, or does not grant ClusterAction to that principal. If your controllers authenticate as \
+                 that principal and elect no leader, set this on each of them{caution}: super.users={line}",
                 voters.join(" and ")
             )
         })

@@ -151,7 +151,8 @@ macro_rules! descriptions {
                 let (refused, permissions) = (refused.collect::<Vec<_>>(), by.permissions.clone());
                 let add = move |mut response: $module::$response<'static>| {
                     for group in &mut response.groups {
-                        group.authorized_operations = operations(&permissions, &group.group_id, group.authorized_operations);
+                        group.authorized_operations =
+                            operations(&permissions, &group.group_id, group.authorized_operations);
                         let hidden: fn(&$module::DescribedGroup<'_>, &Permissions) -> Option<&'static str> = $hidden;
                         if let Some(message) = hidden(group, &permissions) {
                             *group = $module::DescribedGroup {
@@ -183,7 +184,8 @@ descriptions! {
     classic: DescribeGroupsRequest => DescribeGroupsResponse, groups, 6, |_, _| None;
     consumer: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, group_ids, 0, |group, permissions| {
         let assigned = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-        hides(permissions, assigned.flat_map(|of| &of.topic_partitions).map(|topic| &topic.topic_name)).then_some(HIDDEN)
+        let topics = assigned.flat_map(|of| &of.topic_partitions).map(|topic| &topic.topic_name);
+        hides(permissions, topics).then_some(HIDDEN)
     };
     share: ShareGroupDescribeRequest => ShareGroupDescribeResponse, group_ids, 0, |group, permissions| {
         let assigned = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
