@@ -38,8 +38,7 @@ pub struct ControllerClients {
 
 impl ControllerClients {
     /// A broker that has not registered yet. `waker` wakes the worker that talks to the controller.
-    #[must_use]
-    pub fn new(lifecycle: BrokerLifecycleManager, waker: &Waker) -> Self {
+    pub(crate) fn new(lifecycle: BrokerLifecycleManager, waker: &Waker) -> Self {
         Self {
             lifecycle,
             producer_ids: ProducerIdManager::new(waker.clone()),

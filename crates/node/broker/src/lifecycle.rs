@@ -124,8 +124,7 @@ impl BrokerLifecycleManager {
     /// - `introduction`: the request with which it registers.
     /// - `interval_ms`: `broker.heartbeat.interval.ms`.
     /// - `session_ms`: `broker.session.timeout.ms`.
-    #[must_use]
-    pub fn new(introduction: BrokerRegistrationRequest<'static>, interval_ms: u64, session_ms: u64) -> Self {
+    pub(crate) fn new(introduction: BrokerRegistrationRequest<'static>, interval_ms: u64, session_ms: u64) -> Self {
         let begun = Monotonic::default();
         let state = State {
             stage: Stage::Joining,
@@ -172,8 +171,7 @@ impl BrokerLifecycleManager {
     }
 
     /// Whether this broker may stop: other brokers lead its partitions now.
-    #[must_use]
-    pub fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.state.lock().stage == Stage::Gone
     }
 
@@ -227,7 +225,7 @@ impl BrokerLifecycleManager {
 
     /// Sends a heartbeat at once to report how much metadata this broker has applied: another broker waits for that
     /// before it leaves.
-    pub fn confirm(&self, now: Monotonic) {
+    pub(crate) fn confirm(&self, now: Monotonic) {
         self.state.lock().due = now;
     }
 

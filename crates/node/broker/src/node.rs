@@ -296,7 +296,7 @@ impl Node {
     }
 
     /// Applies the effects of a change to a partition.
-    pub fn apply_effects(&self, partition: &Arc<Partition>, effects: PartitionEffects) {
+    pub(crate) fn apply_effects(&self, partition: &Arc<Partition>, effects: PartitionEffects) {
         let (high_watermark, wakes) = (effects.high_watermark, effects.proposes_isr || effects.is_deferred);
         self.replicas.apply_effects(partition, effects);
         if let Some(high_watermark) = high_watermark {

@@ -79,8 +79,7 @@ pub struct GroupCoordinatorService {
 
 impl GroupCoordinatorService {
     /// Starts without coordinators.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         config: GroupConfig,
         compression: Compression,
         metadata_cache: Arc<MetadataCache>,

@@ -179,8 +179,7 @@ impl<C: CoordinatorKind> std::fmt::Debug for CoordinatorRuntime<C> {
 
 impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     /// Starts without coordinators.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         settings: C::Settings,
         metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,
@@ -298,19 +297,18 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     }
 
     /// Whether the coordinator of a partition is loaded here, and has not given up. One that is stalled is.
-    #[must_use]
-    pub fn is_loaded(&self, partition: i32) -> bool {
+    pub(crate) fn is_loaded(&self, partition: i32) -> bool {
         let is_loaded = |shard: Shared<C>| shard.hosted.try_lock(LockTimeout::Short).is_none_or(|one| one.is_loaded());
         self.shard(partition).is_some_and(is_loaded)
     }
 
     /// Asks the coordinator responsible for `id`. The result may be ready at once.
-    pub fn submit(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
+    pub(crate) fn submit(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> PendingResult<C::Response> {
         self.submit_to(self.partition_of(id).unwrap_or(-1), request, now)
     }
 
     /// The same for a request whose changes the log names with their `audit`.
-    pub fn submit_audited(
+    pub(crate) fn submit_audited(
         &self,
         audit: &AuditContext,
         id: &Str<'_>,
@@ -327,7 +325,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
 
     /// Asks the coordinator of a partition for something that belongs to a producer's transaction. If the transaction
     /// begins in this partition, `guard` proves that the transaction's coordinator has confirmed it.
-    pub fn submit_transactional(
+    pub(crate) fn submit_transactional(
         &self,
         partition: i32,
         request: C::Request<'_>,
@@ -478,7 +476,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
     }
 
     /// Informs the coordinator of a partition that everything below `high_watermark` is committed.
-    pub fn committed(&self, partition: &Partition, high_watermark: Offset) {
+    pub(crate) fn committed(&self, partition: &Partition, high_watermark: Offset) {
         if partition.topic() == C::TOPIC
             && let Some(shard) = self.shard(partition.index())
         {

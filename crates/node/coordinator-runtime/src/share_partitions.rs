@@ -84,8 +84,7 @@ impl std::fmt::Debug for SharePartitionManager {
 
 impl SharePartitionManager {
     /// Starts without share groups. `sessions` is the most sessions to keep.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         sessions: usize,
         is_stored: bool,
         metadata_cache: Arc<MetadataCache>,

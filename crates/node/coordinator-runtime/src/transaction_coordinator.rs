@@ -58,8 +58,7 @@ pub struct TransactionCoordinatorService {
 
 impl TransactionCoordinatorService {
     /// Starts without coordinators.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         config: TransactionConfig,
         metadata_cache: Arc<MetadataCache>,
         replicas: Arc<ReplicaManager>,

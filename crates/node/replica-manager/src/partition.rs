@@ -150,7 +150,7 @@ pub(crate) type OpenLog = Box<dyn Fn(&PartitionConfig, &PartitionState) -> Resul
 
 /// Why the log of a partition is not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OpenLogError {
+pub(crate) enum OpenLogError {
     /// The disk is full, or the process has no descriptor to spare.
     NoSpace,
     /// The files of the only replica are gone.
@@ -236,8 +236,7 @@ impl fmt::Debug for Partition {
 impl Partition {
     /// A replica, leader or follower. [`open`](Self::open) opens its log with the given opener. Without a directory the
     /// replica is offline.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         topic: Arc<str>,
         index: i32,
         topic_id: Uuid,

@@ -40,14 +40,12 @@ pub struct Topic {
 }
 
 impl Topic {
-    #[must_use]
-    pub fn new(name: Arc<str>, id: Uuid, held: Vec<Option<Arc<Partition>>>) -> Self {
+    pub(crate) fn new(name: Arc<str>, id: Uuid, held: Vec<Option<Arc<Partition>>>) -> Self {
         Self { name, id, held, traffic: Arc::default() }
     }
 
     /// How many partitions it has, here and elsewhere.
-    #[must_use]
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.held.len()
     }
 
@@ -183,7 +181,7 @@ impl Topics {
     }
 
     /// Adds a topic, or replaces the entry for it.
-    pub fn put(&self, mut topic: Topic) {
+    pub(crate) fn put(&self, mut topic: Topic) {
         let mut table = self.0.write();
         if let Some(old) = table.by_id.get(&topic.id) {
             topic.traffic = Arc::clone(&old.traffic);
@@ -197,7 +195,7 @@ impl Topics {
         table.by_id.insert(topic.id, topic);
     }
 
-    pub fn remove(&self, id: Uuid) -> Option<Arc<Topic>> {
+    pub(crate) fn remove(&self, id: Uuid) -> Option<Arc<Topic>> {
         let mut table = self.0.write();
         table.tiered.swap_remove(&id);
         let topic = table.by_id.swap_remove(&id)?;

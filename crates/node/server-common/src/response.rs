@@ -219,7 +219,7 @@ impl<R> Drop for Promise<R> {
 
 impl<R> PendingResult<R> {
     /// Wakes `waker` when there is a response, or at once if there is one.
-    pub fn register_waker(&self, waker: &Waker) {
+    pub(crate) fn register_waker(&self, waker: &Waker) {
         match &mut *self.0.lock() {
             PromiseState::Waiting(registered) => *registered = Some(waker.clone()),
             PromiseState::Complete(_) | PromiseState::Broken => waker.wake_by_ref(),

@@ -61,8 +61,7 @@ pub struct CleanerConfig {
 
 impl CleanerConfig {
     /// Reads the settings from the broker's configuration.
-    #[must_use]
-    pub fn new(layers: BrokerLayers<'_>) -> Self {
+    fn new(layers: BrokerLayers<'_>) -> Self {
         let threads = usize::try_from(layers.int("log.cleaner.threads")).unwrap_or(1).max(1);
         let share = |bytes: i64| usize::try_from(bytes).unwrap_or(0) / threads;
         Self {

@@ -97,7 +97,7 @@ impl ReplicaManager {
     }
 
     /// Removes renamed segments after a delay, so that reads in progress can end.
-    pub fn discard(&self, retired: RetiredSegments, now: Now) {
+    pub(crate) fn discard(&self, retired: RetiredSegments, now: Now) {
         self.trash_of(retired.log_dir()).add_segments(retired, now);
     }
 

@@ -67,8 +67,7 @@ impl SpaceWatch {
     }
 
     /// For how long to throttle producers, in milliseconds for each request.
-    #[must_use]
-    pub fn throttle_ms(&self) -> u64 {
+    pub(crate) fn throttle_ms(&self) -> u64 {
         self.throttle_ms.load(Ordering::Relaxed)
     }
 

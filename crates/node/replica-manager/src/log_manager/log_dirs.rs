@@ -115,7 +115,7 @@ impl DataDir {
     }
 
     /// Counts a partition that was put here.
-    pub fn add_partition(&self) {
+    pub(crate) fn add_partition(&self) {
         self.partitions.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -142,7 +142,7 @@ impl DataDir {
     }
 
     /// Writes a checkpoint's file, if the checkpoint has changed.
-    pub fn save_checkpoint(&self, kind: Checkpoint) {
+    pub(crate) fn save_checkpoint(&self, kind: Checkpoint) {
         if !self.is_offline()
             && let Err(error) = self.log_dir.save_checkpoint(kind)
         {
@@ -451,8 +451,7 @@ impl LogDirs {
     /// - `has_others`: whether other brokers have replicas of it, too.
     ///
     /// Source: Kafka `LogManager.getOrCreateLog`, `Partition.createLogInAssignedDirectoryId`.
-    #[must_use]
-    pub fn place(
+    pub(crate) fn place(
         &self,
         partition: &TopicPartition,
         topic_id: Uuid,

@@ -107,8 +107,7 @@ impl PartitionConfig {
 
     /// The settings for the log of one partition. `draw` is any number: it varies the time at which logs begin a new
     /// segment.
-    #[must_use]
-    pub fn log(&self, draw: u64) -> LogConfig {
+    pub(crate) fn log(&self, draw: u64) -> LogConfig {
         let topic = &self.topic;
         let jitter = topic.segment_jitter_ms.max(0) as u64;
         LogConfig {

@@ -52,8 +52,7 @@ pub struct PartitionState {
 
 impl PartitionState {
     /// The term of a partition in the metadata, as `broker` sees it.
-    #[must_use]
-    pub fn of(image: &Image, partition: &PartitionImage, broker: BrokerId) -> Self {
+    pub(crate) fn of(image: &Image, partition: &PartitionImage, broker: BrokerId) -> Self {
         let is_leader = partition.leader == Some(broker);
         Self {
             epoch: partition.leader_epoch,

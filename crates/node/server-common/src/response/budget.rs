@@ -40,8 +40,7 @@ impl ResponseBudget {
     }
 
     /// Whether something did not fit.
-    #[must_use]
-    pub fn is_exhausted(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.0.get().is_none()
     }
 }
