@@ -70,12 +70,6 @@ impl Node {
         due.into_iter().flatten().min().map_or(Step::Idle, Step::SleepUntil)
     }
 
-    /// Gives up the leadership of the metadata quorum, if this node has it. The node may stand for election again.
-    pub(crate) fn resign(&self, now: Now) {
-        self.quorum.resign(now);
-        self.follow_quorum(now);
-    }
-
     /// Handles the quorum's events: commits, and leadership gained or lost.
     pub(super) fn follow_quorum(&self, now: Now) {
         for event in self.quorum.take_events() {

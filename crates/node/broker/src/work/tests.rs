@@ -177,7 +177,8 @@ fn a_controller_that_resigns_says_so_to_who_waits_and_decides_again_once_it_is_e
     node.commit_metadata(NOW);
     let epoch = node.quorum.status().epoch;
     let asked = create(&node, "during", NOW);
-    node.resign(NOW);
+    node.quorum.resign(NOW);
+    node.follow_quorum(NOW);
     assert_eq!(code(asked, NOW), Some(ErrorCode::NOT_CONTROLLER));
     assert_eq!(code(create(&node, "meanwhile", NOW), NOW), Some(ErrorCode::NOT_CONTROLLER));
 
