@@ -1,8 +1,8 @@
 //! What the commands do, without a terminal or a page around it. Kafka has the same layer under the same name.
 //!
 //! An operation asks a cluster and returns a plain value. The command line and the console only render it, and
-//! [`ToJson`] gives both the same JSON. A change has two steps: making its plan runs the guards and changes nothing,
-//! and the plan's `apply` carries it out.
+//! [`ToJson`](tools_common::ToJson) gives both the same JSON. A change has two steps: making its plan runs the guards
+//! and changes nothing, and the plan's `apply` carries it out.
 
 pub mod acl;
 pub mod config;

@@ -57,7 +57,7 @@ pub async fn describe(admin: &Admin, ids: &[&str]) -> Result<List<TransactionDes
     Ok(List::new("transactions", all))
 }
 
-/// The transactions that began before a time and have not ended, the oldest first. Unlike [`open`], it asks only the
+/// The transactions that began before a time and have not ended, the oldest first. Unlike [`open()`], it asks only the
 /// coordinators, so it is cheap with many partitions, and misses transactions that hang.
 pub async fn open_before(admin: &Admin, time: Timestamp) -> Result<Vec<TransactionDescription>, AdminError> {
     let mut open = admin.describe_transactions(&list(admin, &OPEN_STATES).await?.items).await?;

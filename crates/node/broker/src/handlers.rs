@@ -19,7 +19,7 @@ use crate::node::Node;
 /// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.
 ///
 /// # Errors
-/// As for [`Topics::find_partition`](replica_manager::Topics::find_partition).
+/// As for `find` of [`ReplicaManager::topics`].
 fn find_partition(
     replicas: &ReplicaManager,
     permissions: Option<&Permissions>,

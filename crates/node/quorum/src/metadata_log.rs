@@ -437,7 +437,7 @@ impl Quorum {
         self.replica.lock().raft.kraft_version()
     }
 
-    /// The change that brings this node closer to being a voter: see [`Raft::voter_change_to_join`].
+    /// The change that brings this node closer to being a voter: see [`Raft::wish`].
     pub fn voter_change_to_join(&self) -> Option<VoterChange> {
         self.replica.lock().raft.wish()
     }

@@ -21,10 +21,10 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     fn is_enabled(&self) -> bool;
 
     /// Completes a read that starts below the local log. If a segment has to be opened or downloaded first, the result
-    /// has no records, and the caller passes its [`ReadInfo::missing`] to [`download`](Self::download).
+    /// has no records, and the caller passes its [`ReadInfo::download`] to [`download`](Self::download).
     ///
     /// # Errors
-    /// [`ReadError::Remote`].
+    /// [`ReadError::RemoteUnavailable`].
     fn read(&self, partition: &Partition, request: &ReadRequest, read: ReadInfo) -> Result<ReadInfo, ReadError>;
 
     /// Starts the downloads that fit into a response of `response_bytes`. Each comes with the size limit of its read.
@@ -37,7 +37,7 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     /// Finds the first record below the local log with `timestamp` or a later one.
     ///
     /// # Errors
-    /// [`ReadError::Remote`].
+    /// [`ReadError::RemoteUnavailable`].
     fn offset_for_timestamp(
         &self,
         key: PartitionKey,
@@ -48,7 +48,7 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     /// Finds the first record below the local log with the largest timestamp, if that is at least `min`.
     ///
     /// # Errors
-    /// [`ReadError::Remote`].
+    /// [`ReadError::RemoteUnavailable`].
     fn offset_of_max_timestamp(
         &self,
         key: PartitionKey,

@@ -39,7 +39,7 @@ struct UnknownNode(BrokerId);
 impl Guard for UnknownNode {}
 
 impl ClusterSnapshot {
-    /// Collects what [`can_stop`](crate::cluster::can_stop()) needs for this node.
+    /// Collects what [`can_stop`](crate::can_stop()) needs for this node.
     ///
     /// # Errors
     /// The node does not exist, ACLs may hide some of its topics, or an essential request failed.

@@ -1,8 +1,9 @@
 //! Divides `queued.max.request.bytes` among connections, and makes them wait when it is exhausted.
 //!
-//! A connection may [read ahead](super::buffers::Buffers::read_ahead) a little. To read more of a request, it reserves
-//! the request's entire size, so partially received requests cannot deadlock. It reserves only for a request that may
-//! start, and releases the reservation when the handler returns: nothing is held while a response waits for replicas.
+//! A connection may [read ahead](super::buffers::BufferPool::read_ahead) a little. To read more of a request, it
+//! reserves the request's entire size, so partially received requests cannot deadlock. It reserves only for a request
+//! that may start, and releases the reservation when the handler returns: nothing is held while a response waits for
+//! replicas.
 //!
 //! Each [`Lane`] has its own share of the budget and serves its waiters in order. A request that is larger than the
 //! share takes all of it, and exceeds the budget by the difference.

@@ -6,7 +6,7 @@
 //!
 //! A check sees only the image of its [`Permissions`]. A topic that is not there is taken out as well, unless the
 //! sender has the right for its name: the handler may know the topic already, or still. For the same reason, handlers
-//! [find](super::find) only partitions of that image.
+//! [find](super::find_partition) only partitions of that image.
 //!
 //! An API without an implementation of [`Authorize`] does not compile.
 //!

@@ -1,6 +1,6 @@
 //! DescribeClientQuotas (key 48) and AlterClientQuotas (key 49), versions 0–1: the quotas of the cluster (KIP-546).
 //!
-//! The rules for changes are the controller's: [`metadata::controller::clients.quotas`].
+//! The rules for changes are the controller's: [`metadata::controller::quotas`].
 
 use metadata::{
     controller::{Decide, Mutations},

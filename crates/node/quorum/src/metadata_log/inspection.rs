@@ -55,7 +55,7 @@ impl Inspection {
         self.salvage.bytes().len() as u64 > storage::TRUNCATION_REMNANT_BYTES
     }
 
-    /// For `trace`, see [`load`](super::load()).
+    /// For `trace`, see [`load_quorum`](super::load_quorum).
     pub(super) fn read(
         log_dir: &LogDir,
         trace: impl FnOnce(bool) -> Option<PathBuf>,

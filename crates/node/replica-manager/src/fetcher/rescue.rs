@@ -88,7 +88,7 @@ impl ReplicaFetcherManager {
     /// Replaces the links whose workers are stuck. Call it at least once a second.
     ///
     /// # Returns
-    /// Whether there have to be more [workers](super::workers).
+    /// Whether there have to be more [workers](super::fetcher_workers).
     pub fn rescue(&self, now: Monotonic) -> bool {
         let links = &mut *self.links.lock();
         let before = links.stuck.len();

@@ -13,7 +13,7 @@ use super::{LinkId, Load};
 /// Producers wait for the first two, and small writes should not queue behind large ones.
 const BY_PRIORITY: [Load; 3] = [Load::Light, Load::Heavy, Load::Copies];
 
-/// How many links with this load may run at once, for [`Settings::writers`](super::Settings::writers).
+/// How many links with this load may run at once, for [`writers`](super::FetcherConfig::writers).
 fn running_max(load: Load, writers: usize) -> usize {
     match load {
         Load::Light => usize::MAX,

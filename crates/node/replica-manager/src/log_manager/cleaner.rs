@@ -255,7 +255,7 @@ pub struct CleanerWorker {
     rests_until: Monotonic,
     /// Whether its last compaction was aborted.
     was_aborted: bool,
-    /// The last number of [hurries](Cleaner::hurry) and the last `log.cleaner.backoff.ms` that it has seen.
+    /// The last number of [hurries](LogCleaner::hurry) and the last `log.cleaner.backoff.ms` that it has seen.
     seen: (u64, u64),
     /// The log directories in which it has compacted logs in this round. Their checkpoints list all logs, so they are
     /// saved when the round ends.
