@@ -382,19 +382,8 @@ impl Partition {
         (offset, self.lock_log().log.epochs().epoch_of(offset).unwrap_or(LeaderEpoch::NONE))
     }
 
-    /// Calls `each` with every batch of the log, committed or not, for use by this node itself. No lock is held during
-    /// these calls.
-    ///
-    /// # Returns
-    /// The end of the log when the walk began, which is how far it went.
-    ///
-    /// # Errors
-    /// As [`storage::walk`].
-    pub fn walk(&self, each: impl FnMut(&RecordBatch<'_>) -> Result<(), String>) -> Result<Offset, WalkError> {
-        self.walk_from(self.log_start(), each)
-    }
-
-    /// Like [`walk`](Self::walk), but begins at `from`, or at the start of the log if that is higher.
+    /// Calls `each` with every batch from `from` on, committed or not, and without holding a lock. Returns the end of
+    /// the log when the walk began, which is how far it went.
     ///
     /// # Errors
     /// As [`storage::walk`].
