@@ -226,7 +226,8 @@ fn log_start(found: &Inspection, mode: StartMode) {
             target: LOG_TARGET,
             %end,
             %synced,
-            "synced records of the metadata log are corrupt or missing; fetching them from the controllers. Check this disk"
+            "synced records of the metadata log are corrupt or missing; fetching them from the controllers. Check this \
+             disk"
         );
     } else if mode.discards && found.has_salvage() {
         let file = found.dir.join(files::DISCARDED);

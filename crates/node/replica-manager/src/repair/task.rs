@@ -45,6 +45,9 @@ pub(super) struct Task {
     rounds: u32,
     /// For the next round.
     work: Option<Work>,
+    /// Offsets that an operator has given up, and that are still lost. They arrive one range at a time, and an
+    /// unverified segment can only be rewritten with all of its ranges.
+    discards: Vec<OffsetRange>,
     sources: Sources,
     round: Option<Round>,
 }
@@ -111,7 +114,7 @@ impl From<AppendError> for Pause {
 impl Task {
     pub(super) fn new(partition: Arc<Partition>) -> Self {
         let (due, sources) = (Monotonic::default(), Sources::default());
-        Self { partition, due, rounds: 0, work: None, sources, round: None }
+        Self { partition, due, rounds: 0, work: None, discards: Vec::new(), sources, round: None }
     }
 
     pub(super) fn add(&mut self, more: Work) {
@@ -163,8 +166,10 @@ impl Task {
     fn begin_round(&mut self, cx: &Context<'_>) -> Option<Round> {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.sources = Sources::of(replicas, partition)?;
-        let Work { suspects, discards } = self.work.take().unwrap_or_default();
-        let mut round = Round { discards, ..Round::default() };
+        let Work { suspects, mut discards } = self.work.take().unwrap_or_default();
+        discards.append(&mut self.discards);
+        discards.sort_by_key(|offsets| offsets.start);
+        let mut round = Round { discards: coalesce(discards), ..Round::default() };
         match partition.with_log(|log| log.restore_files(cx.now.wall)) {
             Ok(0) => {}
             Ok(segments) => {
@@ -341,6 +346,7 @@ impl Task {
     fn conclude(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<(), Pause> {
         let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
         repair.accept_own_gaps().map_err(|error| self.pause_after(error))?;
+        let missing = repair.remaining();
         let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
         if is_lost && !search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
             for discard in &round.discards {
@@ -378,7 +384,7 @@ impl Task {
         }
         let mut replacing = replacing.take().unwrap_or_else(|| Replacing {
             end: repair.offsets().end,
-            missing: repair.remaining(),
+            missing,
             sources: search.incompatible().to_vec(),
         });
         round.attempt = None;
@@ -475,6 +481,10 @@ impl Task {
             }
         };
         let is_lost = state == RepairState::Lost && !damage.is_empty();
+        if is_lost {
+            let parts = round.discards.iter().flat_map(|given_up| missing.iter().map(|it| intersection(given_up, it)));
+            self.discards = parts.filter(|offsets| !offsets.is_empty()).collect();
+        }
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {
             log_state(partition, &state, &missing);
         }
@@ -499,7 +509,8 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
             target: LOG_TARGET,
             ?partition,
             offsets,
-            "no intact copy of some records is left; restore them from a backup and restart the broker, or run `milena topic discard-lost`"
+            "no intact copy of some records is left; restore them from a backup and restart the broker, or run \
+             `milena topic discard-lost`"
         ),
         RepairState::Waiting { brokers, remote_store } => {
             let brokers = server_common::logging::join_bounded(brokers.iter().map(ToString::to_string));
