@@ -24,7 +24,7 @@ use super::{
 use crate::{
     checkpoint::Checkpoint,
     checksummed::verified_lines,
-    disk::{Open, pass_missing, read_file},
+    disk::{Open, TolerantFile, pass_missing, read_file},
     epochs::{EpochTrust, LeaderEpochs},
     log_dir::is_metadata,
     manifest::ListBounds,
@@ -33,7 +33,7 @@ use crate::{
         Flaw,
         chain::{Cursor, Hole},
     },
-    segment::{Seal, Segment},
+    segment::{Digest, Seal, Segment},
     segment_list::{self, Found, Listed, SegmentList},
     shared::Shared,
 };
@@ -377,6 +377,13 @@ impl Log {
         // Another version of a compacted segment comes with its own indexes. Its first batches prove nothing.
         if let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0)
             && !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)?
+        {
+            self.add_replaced(segment);
+            return Ok(());
+        }
+        // A larger file is an older version too, unless something was only appended to it.
+        if let Some(digest) = seal.digest().filter(|_| segment.may_have_gaps && segment.size > seal.size)
+            && Digest::of(&TolerantFile(segment.file(&self.shared, &self.dir)?), seal.size)? != Some(digest)
         {
             self.add_replaced(segment);
             return Ok(());
