@@ -177,7 +177,7 @@ impl DiscardPlan {
         Ok(Self { topic, id, losses, unverified, has_more, warnings: Vec::new(), is_applied: false })
     }
 
-    /// A repair does not use these files, but an operator may be able to recover the records from them.
+    /// An operator may be able to recover records from these files that a discard does not find.
     async fn set_aside_files(&self, admin: &Admin, topic: &Topic) -> Vec<DiscardWarning> {
         let lost = self.losses.iter().map(|loss| &loss.partition).collect::<SortedSet<_>>();
         let affected =

@@ -66,8 +66,8 @@ impl Log {
 
     /// Whether the producer state has missed batches that a repair may bring back. Retries are not recognized then.
     #[must_use]
-    pub fn has_stale_producers(&mut self) -> bool {
-        self.stale.offsets.get_mut().as_ref().is_some_and(|stale| stale.end == Offset(i64::MAX))
+    pub fn has_stale_producers(&self) -> bool {
+        self.stale.get().is_some_and(|stale| stale.end == Offset(i64::MAX))
     }
 
     /// Begins a producer's transaction in this log, unless one is open. Call this before you ask the coordinator

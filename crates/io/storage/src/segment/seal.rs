@@ -1,6 +1,6 @@
 //! What the [segment list](crate::segment_list) records about a segment, so that changes to its files can be detected.
 
-use std::{ops::Range, path::Path};
+use std::path::Path;
 
 use protocol::{records::BatchHeader, types::Offset};
 
@@ -75,18 +75,12 @@ impl Digest {
 
     /// The digest of a segment file; `None` if a header is invalid.
     pub(crate) fn of(file: &dyn DiskFile, size: u64) -> Result<Option<u64>, DiskError> {
-        let mut digest = Self::default();
-        Ok(digest.add_batches(file, 0..size)?.then_some(digest.0))
-    }
-
-    /// Adds the batches in a part of a file. Returns whether all their headers are valid.
-    pub(crate) fn add_batches(&mut self, file: &dyn DiskFile, positions: Range<u64>) -> Result<bool, DiskError> {
-        let mut walk = Walk::headers(file, positions.start, positions.end);
+        let (mut walk, mut digest) = (Walk::headers(file, 0, size), Self::default());
         loop {
             match walk.step()? {
-                Step::Batch(found) => self.add(&found.header),
-                Step::End => return Ok(true),
-                Step::Flaw(_) => return Ok(false),
+                Step::Batch(found) => digest.add(&found.header),
+                Step::End => return Ok(Some(digest.0)),
+                Step::Flaw(_) => return Ok(None),
             }
         }
     }

@@ -6,10 +6,7 @@
 //!   source has kept or purged.
 //! - The segment's digest shows when all batches are back. The other offsets of the holes were gaps before.
 
-use protocol::{
-    sorted::SortedSet,
-    types::{Offset, OffsetRange},
-};
+use protocol::{records::BatchHeader, sorted::SortedSet, types::Offset};
 
 use super::{Repair, giving_up::UNCHANGED};
 use crate::{
@@ -48,35 +45,45 @@ impl Repair {
     /// As for [`add`](Self::add).
     pub fn accept_own_gaps(&mut self) -> Result<(), CleanError> {
         let view = &self.sources[0].view;
-        // A hole that an earlier repair has left ends its segment, whose digest has never covered it.
-        let is_inside = |offsets: &OffsetRange| offsets.end < view.known.limit;
-        let gaps: Vec<_> = self.holes().into_iter().filter(is_inside).collect();
-        let may_be_complete = view.known.gaps && !gaps.is_empty() && self.added_bytes() > 0 && !self.has_unverified();
-        if let Some(expected) = view.digest().filter(|_| may_be_complete)
-            && self.digest()? == Some(expected)
-        {
-            gaps.into_iter().try_for_each(|gap| self.add(gap, &[], UNCHANGED))?;
+        if !view.known.gaps || self.added_bytes() == 0 || self.has_unverified() || self.holes().is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let (mut digest, mut last_base) = (Digest::default(), Offset::ZERO);
+        let is_valid = self.each_header(|header| {
+            digest.add(header);
+            last_base = header.base_offset;
+        })?;
+        if !is_valid || view.digest() != Some(digest.0) {
+            return Ok(());
+        }
+        // The digest does not change with a batch at offset 0 in epoch 0. Nor does it cover the offsets after the last
+        // batch, where an earlier repair may have left a hole.
+        let gaps = self.holes().into_iter().map(|gap| gap.start.max(Offset(1))..gap.end);
+        gaps.filter(|gap| !gap.is_empty() && gap.end <= last_base).try_for_each(|gap| self.add(gap, &[], UNCHANGED))
     }
 
-    /// The digest of the intact and the added batches. `None` if a header is invalid.
-    fn digest(&self) -> Result<Option<u64>, DiskError> {
-        let (Some(local), Some((spool, _))) = (&self.local, &self.spool) else { return Ok(None) };
-        let (local, size) = (TolerantFile(local.clone()), self.sources[0].size);
+    /// Calls `each` for the intact and the added batches, in order. Returns whether all headers are valid.
+    pub(super) fn each_header(&self, mut each: impl FnMut(&BatchHeader)) -> Result<bool, DiskError> {
+        let Some(local) = self.local.clone().map(TolerantFile) else { return Ok(false) };
         let (mut parts, mut position) = (Vec::<(&dyn DiskFile, _)>::new(), 0);
         for hole in &self.holes {
             parts.push((&local, position..hole.positions.start));
-            parts.extend(self.pieces.range(hole.offsets.clone()).map(|(_, piece)| (&**spool, piece.positions.clone())));
+            if let Some((spool, _)) = &self.spool {
+                parts.extend(self.pieces.range(hole.offsets.clone()).map(|(_, it)| (&**spool, it.positions.clone())));
+            }
             position = hole.positions.end;
         }
-        parts.push((&local, position..size));
-        let mut digest = Digest::default();
+        parts.push((&local, position..self.sources[0].size));
         for (file, positions) in parts {
-            if !digest.add_batches(file, positions)? {
-                return Ok(None);
+            let mut walk = Walk::headers(file, positions.start, positions.end);
+            loop {
+                match walk.step()? {
+                    Step::Batch(found) => each(&found.header),
+                    Step::End => break,
+                    Step::Flaw(_) => return Ok(false),
+                }
             }
         }
-        Ok(Some(digest.0))
+        Ok(true)
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     log::Log,
     producer_state::Marker,
     scan::{
-        Flaw, Step, Walk,
+        Flaw, Found, Step, Walk,
         anchors::{Anchors, Layout},
         chain::{Chain, Cursor, Expected, Hole, Link},
     },
@@ -68,13 +68,18 @@ impl Repair {
 }
 
 impl Log {
-    /// Lets `repair` drop `offsets`, which it has not filled.
+    /// Lets `repair` drop `offsets`, which it has not filled, unless another replica has to do so first.
     ///
     /// # Errors
     /// As for [`Repair::add`].
     pub fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
-        let mut open = self.find_open(at, offsets.start)?;
+        let is_known_elsewhere = repair.evidence.iter().any(|evidence| evidence.about(&offsets).is_some());
+        if self.has_stale_producers() && is_known_elsewhere && !repair.has_unverified() {
+            // That replica also knows which transactions were committed here. This one copies its markers.
+            return Ok(());
+        }
+        let mut open = self.open_in_repair(repair, at, offsets.start)?;
         if repair.has_unverified() {
             self.keep_valid_batches(repair, at, offsets.clone(), open)?;
         } else {
@@ -82,6 +87,20 @@ impl Log {
         }
         repair.given_up.push(offsets);
         Ok(())
+    }
+
+    /// Like [`Log::find_open`], with the batches that `repair` has added.
+    fn open_in_repair(&self, repair: &Repair, at: usize, offset: Offset) -> Result<OpenTransactions, CleanError> {
+        let (from, mut open) = match repair.remaining().into_iter().rfind(|missing| missing.end <= offset) {
+            Some(missing) => (missing.end, OpenTransactions::new()),
+            None => (repair.holes[0].offsets.start, self.find_open(at, repair.holes[0].offsets.start)?),
+        };
+        let is_valid = repair.each_header(|header| {
+            if (from..offset).contains(&header.base_offset) {
+                track_open(&mut open, header);
+            }
+        })?;
+        if is_valid { Ok(open) } else { Err(CleanError::Aborted) }
     }
 
     /// The batches of a replaced segment may be outdated, but they are better than none.
@@ -96,10 +115,19 @@ impl Log {
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
         let known = Expected::sealed(segment.base..segment.next_offset, segment.may_have_gaps);
-        let (start, anchors) = (Cursor { position: 0, next: segment.base }, Anchors::none(Layout::Unknown));
-        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
+        let start = Cursor { position: 0, next: segment.base };
+        let chain = || {
+            let anchors = Anchors::none(Layout::Unknown);
+            Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs)
+        };
+        // A transaction that ends beyond these offsets may be an aborted one whose marker is purged.
+        let last_markers = (self.purged > offsets.end).then(|| last_markers(chain(), offsets.end)).transpose()?;
+        let may_be_aborted = |header: &BatchHeader| {
+            let is_ended = |markers: &SortedMap<_, _>| markers.get(&header.producer_id) >= Some(&header.base_offset);
+            header.attributes.is_transactional() && !last_markers.as_ref().is_none_or(is_ended)
+        };
         // Otherwise a gap is the result of compaction, and had no marker that is still needed.
-        let mut has_skipped = false;
+        let (mut chain, mut has_skipped) = (chain(), false);
         loop {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {
@@ -108,12 +136,11 @@ impl Log {
                         self.fill_gap(repair, at, next..header.base_offset, &mut open)?;
                         next = header.base_offset;
                     }
-                    repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, Offset::ZERO))?;
+                    let bytes = if may_be_aborted(&header) { Vec::new() } else { chain.read(&found)? };
+                    repair.add(next..header.next_offset(), &bytes, (Offset::ZERO, Offset::ZERO))?;
                     next = header.next_offset();
-                    if header.attributes.is_control() {
-                        open.remove(&header.producer_id);
-                    } else if header.attributes.is_transactional() {
-                        open.entry(header.producer_id).or_insert(header.base_offset);
+                    if !bytes.is_empty() {
+                        track_open(&mut open, &header);
                     }
                 }
                 Link::Batch(_) | Link::Hole(_) => has_skipped = true,
@@ -157,7 +184,7 @@ impl Log {
     /// The transactions that are known to be open at `offset` or later, with their starts.
     fn still_open(&self, offset: Offset) -> Result<Vec<(Offset, ProducerId)>, DiskError> {
         // Producer state that was rebuilt across a hole has missed the markers in it.
-        if self.stale.get().is_some_and(|stale| stale.end == Offset(i64::MAX)) {
+        if self.has_stale_producers() {
             return Ok(Vec::new());
         }
         let next = self.list_snapshots()?.into_iter().find(|snapshot| *snapshot >= offset);
@@ -253,6 +280,30 @@ impl Log {
             Step::Batch(found) if found.header.base_offset == offset => found.header.producer_epoch,
             _ => ProducerEpoch(0),
         })
+    }
+}
+
+fn track_open(open: &mut OpenTransactions, header: &BatchHeader) {
+    if header.resets_producers() {
+        open.clear();
+    } else if header.attributes.is_control() {
+        open.remove(&header.producer_id);
+    } else if header.attributes.is_transactional() {
+        open.entry(header.producer_id).or_insert(header.base_offset);
+    }
+}
+
+/// The offset of each producer's last marker below `end`.
+fn last_markers(mut chain: Chain<'_>, end: Offset) -> Result<SortedMap<ProducerId, Offset>, DiskError> {
+    let mut markers = SortedMap::new();
+    loop {
+        match chain.step()? {
+            Link::Batch(Found { header, .. }) if header.attributes.is_control() && header.base_offset < end => {
+                markers.insert(header.producer_id, header.base_offset);
+            }
+            Link::Batch(_) | Link::Hole(_) => {}
+            Link::End | Link::Torn { .. } => return Ok(markers),
+        }
     }
 }
 

@@ -328,6 +328,26 @@ fn a_discard_ends_the_transactions_that_are_open_at_the_end_of_a_restored_segmen
 }
 
 #[test]
+fn a_discard_ends_the_transactions_that_begin_in_fetched_batches() {
+    let mut intact = scripted(&FaultDisk::new(2), LogConfig::default());
+    let mut log = intact.open(LogConfig::default());
+    let copy = repair::content(&intact, &mut log).batches;
+    let (_node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 1);
+    repair::repair(&mut log, &copy, &(Offset(6)..Offset(7)), true);
+    let (_, aborted) = log.read_committed(Offset(3), 1, log.end(), true).unwrap().unwrap();
+    assert!(aborted.iter().any(|entry| (entry.first_offset, entry.last_offset) == (Offset(3), Offset(6))));
+}
+
+#[test]
+fn a_discard_drops_the_restored_transactions_whose_markers_may_be_purged() {
+    let (node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
+    log.note_purged(log.end());
+    repair::repair(&mut log, &Vec::new(), &(Offset(0)..Offset(16)), true);
+    let bases: Vec<_> = repair::content(&node, &mut log).batches.iter().map(|(offsets, _)| offsets.start.0).collect();
+    assert_eq!(bases, [0, 1, 2, 16, 17]);
+}
+
+#[test]
 fn a_restored_segment_is_kept_if_another_replica_has_discarded_its_records() {
     let (node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
     let restored = node.file("00000000000000000000.log");

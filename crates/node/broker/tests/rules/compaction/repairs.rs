@@ -135,26 +135,67 @@ fn a_replica_that_lost_its_end_keeps_the_last_copy_of_an_earlier_record() {
     assert_eq!(values_of_a(&mut cluster, 0), [Some("1".to_owned())]);
 }
 
+const BATCH_BYTES: usize = 70;
+const KEYS: [&str; 8] = ["a", "c", "d", "b", "e", "f", "g", "h"];
+
+/// The first segment had four batches, and compaction has removed the second.
+fn with_gap() -> Cluster {
+    let configs =
+        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("internal.segment.bytes", "300")];
+    let mut cluster = replicated_with(&configs);
+    "abcdbefgh".chars().for_each(|key| write(&mut cluster, 0, &key.to_string(), Some("1")));
+    (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), KEYS));
+    cluster
+}
+
+fn corrupt(cluster: &Cluster, at: usize, batch: usize) {
+    cluster.members[at].disk.flip_bit(&segment(0), batch * BATCH_BYTES + 65, 0);
+}
+
 #[test]
 fn no_discard_is_needed_for_a_compaction_gap_between_the_holes_of_different_replicas() {
-    const BATCH_BYTES: usize = 70;
     for zeroes_header in [false, true] {
-        // The first segment has four batches, and compaction removes the second.
-        let configs =
-            [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("internal.segment.bytes", "300")];
-        let mut cluster = replicated_with(&configs);
-        "abcdbefgh".chars().for_each(|key| write(&mut cluster, 0, &key.to_string(), Some("1")));
-        let expected = ["a", "c", "d", "b", "e", "f", "g", "h"];
-        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), expected));
-        for (at, position) in [0, 0, BATCH_BYTES].into_iter().enumerate() {
-            let disk = &cluster.members[at].disk;
+        let mut cluster = with_gap();
+        for (at, batch) in [0, 0, 1].into_iter().enumerate() {
+            corrupt(&cluster, at, batch);
             if zeroes_header {
-                disk.overwrite(&segment(0), position, &[0; BATCH_BYTES]);
-            } else {
-                disk.flip_bit(&segment(0), position + 65, 0);
+                cluster.members[at].disk.overwrite(&segment(0), batch * BATCH_BYTES, &[0; BATCH_BYTES]);
             }
         }
         repair_all(&mut cluster);
-        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), expected));
+        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), KEYS));
     }
+}
+
+#[test]
+fn a_lost_batch_never_passes_for_a_compaction_gap() {
+    for (lost, repairable) in [(0, 1), (1, 0), (2, 1)] {
+        let mut cluster = with_gap();
+        cluster.stop(2);
+        [(0, lost), (1, lost), (0, repairable)].into_iter().for_each(|(at, batch)| corrupt(&cluster, at, batch));
+        (0..2).for_each(|at| _ = keys(&mut cluster, at));
+        cluster.pass(10_000);
+        assert!(matches!(state(&cluster, 0), Some(RepairState::Waiting { .. })), "{lost}");
+        cluster.start(2);
+        repair_all(&mut cluster);
+        (0..3).for_each(|at| assert_eq!(keys(&mut cluster, at), KEYS));
+    }
+}
+
+#[test]
+fn the_lost_ranges_of_a_restored_segment_can_be_discarded_one_after_the_other() {
+    let mut cluster = with_gap();
+    (0..3).rev().for_each(|at| _ = cluster.stop(at));
+    (1..3).for_each(|at| [0, 2].into_iter().for_each(|batch| corrupt(&cluster, at, batch)));
+    let disk = &cluster.members[0].disk;
+    let first = storage::disk::read_file(disk, &segment(0), 1 << 20).expect("a segment");
+    storage::disk::write_file(disk, &segment(0), &first[..BATCH_BYTES]).expect("space");
+    disk.unlink(&segment(0).with_extension("index")).expect("an index");
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    for offsets in [0..2, 3..4] {
+        assert_eq!(discard_in(&mut cluster, 0, "t", offsets), ErrorCode::NONE);
+        cluster.pass(2000);
+    }
+    assert_eq!(keys(&mut cluster, 0)[..3], ["a", "c", "b"]);
 }
