@@ -35,8 +35,8 @@ pub(super) struct Preserved {
     pub(super) prefix: Option<&'static str>,
     /// Whether the directory has outdated segments.
     pub(super) has_outdated: bool,
-    /// Whether the log itself is only the incomplete copy that replaces them.
-    is_copying: bool,
+    /// Where they end, while the log itself has only what it has copied since.
+    pub(super) outdated_end: Option<Offset>,
     /// Whether [`KEEP_OUTDATED`] is known to exist.
     is_outdated_kept: bool,
     pub(super) last_read: LastRead,
@@ -65,13 +65,15 @@ impl Log {
     /// # Errors
     /// As for `truncate_fully`.
     pub fn restart_outdated(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
-        // Otherwise each abandoned attempt would take more of the space that the next one needs.
-        self.preserved.prefix = (!self.preserved.is_copying).then_some(OUTDATED_PREFIX);
+        // Each abandoned copy would take more of the space that the next one needs.
+        let end = self.end;
+        let is_redundant = self.preserved.outdated_end >= Some(end) && !self.preserved.is_outdated_kept;
+        self.preserved.prefix = (!is_redundant).then_some(OUTDATED_PREFIX);
         self.preserved.has_outdated = true;
         self.preserved.last_read = LastRead::default();
         let truncated = self.truncate_fully(at, now);
         self.preserved.prefix = None;
-        self.preserved.is_copying |= truncated.is_ok();
+        self.preserved.outdated_end = self.preserved.outdated_end.max(truncated.is_ok().then_some(end));
         truncated
     }
 
