@@ -16,7 +16,7 @@ use std::{collections::VecDeque, ops::Range};
 
 use protocol::{
     bugs,
-    records::{BatchHeader, ControlRecordType, RecordBatch, StoredBatch, next_stored},
+    records::{BatchHeader, StoredBatch, next_stored},
     sorted::SortedSet,
     types::{BrokerId, LeaderEpoch, Offset, OffsetRange},
 };
@@ -290,7 +290,6 @@ impl Search {
             assumed.purged = Offset::ZERO;
         }
         let batches = parse(bytes, asked);
-        let unended = self.unended_transactions(&batches, &hole, compaction);
         let mut pieces = Vec::<Piece>::new();
         // Up to where the source has shown all that it has.
         let mut shown = Some(asked);
@@ -333,7 +332,7 @@ impl Search {
             if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
                 join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
             }
-            if has_epoch && is_inside && (is_complete || trust > Trust::Complete) && !unended.contains(&at) {
+            if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
                 join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
             } else if self.is_lost_batch(batch, &hole, epochs) {
                 let (offsets, bytes) = (offsets.clone(), batch.bytes.clone());
@@ -351,30 +350,6 @@ impl Search {
             self.cursor = ends.unwrap_or(hole.end);
         }
         pieces
-    }
-
-    /// The indexes of the batches that a salvage has to leave out. They may have been aborted by a marker beyond the
-    /// hole, which this log has purged and the source has not applied.
-    fn unended_transactions(
-        &self,
-        batches: &[Batch],
-        hole: &OffsetRange,
-        source: Option<Compaction>,
-    ) -> SortedSet<usize> {
-        let (mut unended, mut ended) = (SortedSet::new(), SortedSet::new());
-        let is_behind = |own: Compaction| own.purged > hole.end && source.is_none_or(|it| it.cleaned < own.purged);
-        if self.mode == Mode::Salvage && self.wanted.compaction.is_some_and(is_behind) {
-            for (at, Batch { header, offsets, is_intact, is_commit, .. }) in batches.iter().enumerate().rev() {
-                if header.attributes.is_control() && *is_intact && (*is_commit || offsets.end <= hole.end) {
-                    ended.insert(header.producer_id);
-                } else if header.attributes.is_control() {
-                    ended.remove(&header.producer_id);
-                } else if header.attributes.is_transactional() && !ended.contains(&header.producer_id) {
-                    unended.insert(at);
-                }
-            }
-        }
-        unended
     }
 
     fn note_incompatible(&mut self, source: Source) {
@@ -479,7 +454,6 @@ struct Batch {
     bytes: Range<usize>,
     is_legacy: bool,
     is_intact: bool,
-    is_commit: bool,
 }
 
 /// The whole batches of a response to a request for the offset `asked`.
@@ -494,16 +468,10 @@ fn parse(bytes: &[u8], asked: Offset) -> Vec<Batch> {
             if is_legacy && header.record_count < 0 { before.min(header.base_offset) } else { header.base_offset };
         let is_intact = batch.crc_is_valid() && start < end;
         let bytes = bytes.len() - rest.len()..bytes.len() - behind.len();
-        let is_commit = matches!(batch, StoredBatch::Current(batch) if is_commit_marker(&batch));
-        batches.push(Batch { header, offsets: start..end, bytes, is_legacy, is_intact, is_commit });
+        batches.push(Batch { header, offsets: start..end, bytes, is_legacy, is_intact });
         rest = behind;
     }
     batches
-}
-
-fn is_commit_marker(batch: &RecordBatch<'_>) -> bool {
-    let kind = || ControlRecordType::from_key(batch.records(batch.body()).next()?.ok()?.key?);
-    batch.attributes.is_control() && kind() == Some(ControlRecordType::Commit)
 }
 
 fn join(pieces: &mut Vec<Piece>, piece: Piece) {

@@ -82,6 +82,8 @@ pub struct Repair {
     /// How far the log is compacted afterward, at most.
     cleaned: Offset,
     purged: Offset,
+    /// How far the log was purged before. Only a discard adds batches from a source that is not compacted that far.
+    own_purged: Offset,
     /// The base offset of the active segment, which a replacement cannot go beyond.
     sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
@@ -95,6 +97,8 @@ pub struct Repair {
 struct Piece {
     end: Offset,
     positions: Range<u64>,
+    /// How far their source is compacted.
+    cleaned: Offset,
 }
 
 impl Repair {
@@ -201,7 +205,7 @@ impl Repair {
         }
         self.purged = self.purged.max(purged.min(self.sealed_to));
         self.cleaned = self.cleaned.min(cleaned.max(offsets.start));
-        self.pieces.insert(offsets.start, Piece { end: offsets.end, positions: position..position + size });
+        self.pieces.insert(offsets.start, Piece { end: offsets.end, positions: position..position + size, cleaned });
         Ok(())
     }
 
@@ -370,6 +374,7 @@ impl Log {
             largest: None,
             cleaned: Offset(i64::MAX),
             purged: Offset::ZERO,
+            own_purged: self.purged,
             sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),

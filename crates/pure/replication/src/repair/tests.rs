@@ -1,6 +1,6 @@
 use protocol::{
     records::{BatchBuilder, Compression, batch::patch_placement},
-    types::{ProducerEpoch, ProducerId, Timestamp},
+    types::Timestamp,
 };
 
 use super::*;
@@ -155,32 +155,6 @@ fn a_batch_that_is_known_to_be_the_lost_one_is_taken_from_any_source() {
     let wanted = Wanted { holes, compaction: at(12, 12), lost_batches, ..Wanted::default() };
     for (stored, expected) in [(Stored::Intact, &[2, 8][..]), (Stored::OtherEpoch, &[8]), (Stored::BadCrc, &[8])] {
         assert_eq!(run_for(wanted.clone(), &[with(1, stored)], Mode::Merge, at(0, 0)).1, expected, "{stored:?}");
-    }
-}
-
-#[test]
-fn a_salvage_takes_no_transaction_whose_abort_marker_may_be_purged() {
-    use ControlRecordType::{Abort, Commit};
-    let of_transaction = |(base, marker)| {
-        let builder = BatchBuilder::new(Compression::default()).producer(ProducerId(1), ProducerEpoch(0), 0);
-        let mut builder = builder.transactional();
-        if let Some(kind) = marker {
-            builder = builder.control();
-            builder.append_control(Timestamp(0), kind, &[0; 6]);
-        } else {
-            builder.append(Timestamp(0), Some(b"key"), None, &[]);
-        }
-        let mut bytes = builder.build();
-        patch_placement(&mut bytes, Offset(base), EPOCH);
-        bytes
-    };
-    for (purged, last, missing) in [(5, Abort, None), (6, Commit, None), (6, Abort, Some(Offset(4)..Offset(5)))] {
-        let bytes = [(2, None), (3, Some(Abort)), (4, None), (5, Some(last))].map(of_transaction).concat();
-        let compaction = Some(Compaction { cleaned: Offset(12), purged: Offset(purged) });
-        let wanted = Wanted { holes: Vec::from([Offset(2)..Offset(5)]), compaction, ..Wanted::default() };
-        let mut search = Search::new(wanted, Mode::Salvage, vec![replica(0)]);
-        search.take(Response::Outdated { bytes: &bytes }, &Exact);
-        assert_eq!(search.missing(), Vec::from_iter(missing));
     }
 }
 

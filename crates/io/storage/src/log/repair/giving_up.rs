@@ -22,7 +22,7 @@ use crate::{
     log::Log,
     producer_state::Marker,
     scan::{
-        Flaw, Found, Step, Walk,
+        Flaw, Step, Walk,
         anchors::{Anchors, Layout},
         chain::{Chain, Cursor, Expected, Hole, Link},
     },
@@ -37,7 +37,7 @@ pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
 const SHARED_ABORTS_MAX: usize = 1 << 16;
 
 /// The first offset of each producer's open transaction.
-type OpenTransactions = SortedMap<ProducerId, Offset>;
+pub(super) type OpenTransactions = SortedMap<ProducerId, Offset>;
 
 /// What [`Log::aborted_in_hole`] returned on another replica.
 #[derive(Debug)]
@@ -60,6 +60,12 @@ impl Repair {
         self.evidence.extend(evidence);
     }
 
+    /// Whether the batch at `offset` was added from a log that had not compacted it, so that it may be an aborted one.
+    fn is_uncompacted(&self, offset: Offset) -> bool {
+        let piece = self.pieces.range(..=offset).next_back();
+        piece.is_some_and(|(_, piece)| (piece.cleaned..piece.end).contains(&offset))
+    }
+
     /// The producer and first offset of each transaction that is aborted only because its outcome is unknown.
     #[must_use]
     pub fn presumed_aborted(&self) -> &[(ProducerId, Offset)] {
@@ -75,7 +81,8 @@ impl Log {
     pub fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
         let is_known_elsewhere = repair.evidence.iter().any(|evidence| evidence.about(&offsets).is_some());
-        if self.has_stale_producers() && is_known_elsewhere && !repair.has_unverified() {
+        let has_missed_markers = self.has_stale_producers() && self.stale.overlaps(&offsets);
+        if has_missed_markers && is_known_elsewhere && !repair.has_unverified() {
             // That replica also knows which transactions were committed here. This one copies its markers.
             return Ok(());
         }
@@ -100,7 +107,11 @@ impl Log {
                 track_open(&mut open, header);
             }
         })?;
-        if is_valid { Ok(open) } else { Err(CleanError::Aborted) }
+        if !is_valid {
+            self.shared.suspect(&self.dir, Some(self.segments[at].base));
+            return Err(CleanError::Aborted);
+        }
+        Ok(open)
     }
 
     /// The batches of a replaced segment may be outdated, but they are better than none.
@@ -116,18 +127,10 @@ impl Log {
         let epochs = repair.epochs.clone();
         let known = Expected::sealed(segment.base..segment.next_offset, segment.may_have_gaps);
         let start = Cursor { position: 0, next: segment.base };
-        let chain = || {
-            let anchors = Anchors::none(Layout::Unknown);
-            Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs)
-        };
-        // A transaction that ends beyond these offsets may be an aborted one whose marker is purged.
-        let last_markers = (self.purged > offsets.end).then(|| last_markers(chain(), offsets.end)).transpose()?;
-        let may_be_aborted = |header: &BatchHeader| {
-            let is_ended = |markers: &SortedMap<_, _>| markers.get(&header.producer_id) >= Some(&header.base_offset);
-            header.attributes.is_transactional() && !last_markers.as_ref().is_none_or(is_ended)
-        };
+        let anchors = Anchors::none(Layout::Unknown);
+        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
         // Otherwise a gap is the result of compaction, and had no marker that is still needed.
-        let (mut chain, mut has_skipped) = (chain(), false);
+        let mut has_skipped = false;
         loop {
             match chain.step()? {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {
@@ -136,12 +139,9 @@ impl Log {
                         self.fill_gap(repair, at, next..header.base_offset, &mut open)?;
                         next = header.base_offset;
                     }
-                    let bytes = if may_be_aborted(&header) { Vec::new() } else { chain.read(&found)? };
-                    repair.add(next..header.next_offset(), &bytes, (Offset::ZERO, Offset::ZERO))?;
+                    repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, Offset::ZERO))?;
                     next = header.next_offset();
-                    if !bytes.is_empty() {
-                        track_open(&mut open, &header);
-                    }
+                    track_open(&mut open, &header);
                 }
                 Link::Batch(_) | Link::Hole(_) => has_skipped = true,
                 Link::End | Link::Torn { .. } => return self.fill_gap(repair, at, next..offsets.end, &mut open),
@@ -199,7 +199,14 @@ impl Log {
         offsets: &OffsetRange,
         open: &mut OpenTransactions,
     ) -> Result<Vec<u8>, DiskError> {
-        let aborted = self.indexed_aborts(offsets)?.or_else(|| repair.evidence.iter().find_map(|it| it.about(offsets)));
+        let own = self.indexed_aborts(offsets)?;
+        // Compaction removes an aborted transaction from the index along with its records.
+        let forgotten_to = match own {
+            _ if !self.config.compact => Offset::ZERO,
+            Some(_) => self.first_dirty(),
+            None => self.end,
+        };
+        let aborted = own.or_else(|| repair.evidence.iter().find_map(|it| it.about(offsets)));
         let (is_known, aborted) = (aborted.is_some(), aborted.unwrap_or_default());
         let lost_aborts = aborted.iter().filter(|entry| offsets.contains(&entry.last_offset));
         let mut markers: SortedMap<_, _> = lost_aborts
@@ -216,16 +223,18 @@ impl Log {
         others.retain(|(id, start)| !is_decided(*id, *start));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
+        let is_committed = |start: Offset| is_known && !(start < forgotten_to && repair.is_uncompacted(start));
+        let mut others: Vec<_> = others.into_iter().map(|(id, start)| (id, start, is_committed(start))).collect();
         if free.len() < others.len() {
             // Some ended later. A transaction needs no marker if the producer's next one has the same outcome.
-            let commits = self.next_markers(at, offsets.end, &others)?;
-            others.sort_by_key(|(id, _)| commits.get(id) == Some(&is_known));
+            let commits = self.next_markers(at, offsets.end, &others.iter().map(|(id, ..)| *id).collect::<Vec<_>>())?;
+            others.sort_by_key(|(id, _, is_committed)| commits.get(id) == Some(is_committed));
         }
-        if !is_known {
-            repair.presumed_aborted.extend(others.iter().take(free.len()));
+        for (offset, (id, start, is_committed)) in free.into_iter().zip(others) {
+            let kind = if is_committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
+            markers.insert(offset, (id, start, kind));
+            repair.presumed_aborted.extend((!is_committed).then_some((id, start)));
         }
-        let kind = if is_known { ControlRecordType::Commit } else { ControlRecordType::Abort };
-        markers.extend(free.into_iter().zip(others).map(|(offset, (id, start))| (offset, (id, start, kind))));
 
         let segment = &self.segments[at];
         let time =
@@ -250,11 +259,11 @@ impl Log {
         &self,
         at: usize,
         from: Offset,
-        producers: &[(ProducerId, Offset)],
+        producers: &[ProducerId],
     ) -> Result<SortedMap<ProducerId, bool>, DiskError> {
         let mut commits = SortedMap::new();
         for segment in &self.segments[at..] {
-            if producers.iter().all(|(id, _)| commits.contains_key(id)) {
+            if producers.iter().all(|id| commits.contains_key(id)) {
                 break;
             }
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
@@ -283,27 +292,13 @@ impl Log {
     }
 }
 
-fn track_open(open: &mut OpenTransactions, header: &BatchHeader) {
+pub(super) fn track_open(open: &mut OpenTransactions, header: &BatchHeader) {
     if header.resets_producers() {
         open.clear();
     } else if header.attributes.is_control() {
         open.remove(&header.producer_id);
     } else if header.attributes.is_transactional() {
         open.entry(header.producer_id).or_insert(header.base_offset);
-    }
-}
-
-/// The offset of each producer's last marker below `end`.
-fn last_markers(mut chain: Chain<'_>, end: Offset) -> Result<SortedMap<ProducerId, Offset>, DiskError> {
-    let mut markers = SortedMap::new();
-    loop {
-        match chain.step()? {
-            Link::Batch(Found { header, .. }) if header.attributes.is_control() && header.base_offset < end => {
-                markers.insert(header.producer_id, header.base_offset);
-            }
-            Link::Batch(_) | Link::Hole(_) => {}
-            Link::End | Link::Torn { .. } => return Ok(markers),
-        }
     }
 }
 

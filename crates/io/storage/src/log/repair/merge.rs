@@ -2,9 +2,15 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use protocol::{records::BatchHeader, types::Offset};
+use protocol::{
+    records::BatchHeader,
+    types::{Offset, OffsetRange, ProducerId},
+};
 
-use super::Repair;
+use super::{
+    Repair,
+    giving_up::{OpenTransactions, track_open},
+};
 use crate::{
     compaction::{CleanError, CleanedGroup, GroupWriter, Pace},
     disk::{DiskFile, Open, TolerantFile},
@@ -20,6 +26,9 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// A sync of a whole segment at once would delay the syncs that clients wait for.
 const SYNC_BYTES: u64 = 8 << 20;
+
+/// A producer, and the offsets within which its batches belong to one transaction.
+type Transaction = (ProducerId, OffsetRange);
 
 struct Merge<'a> {
     repair: &'a Repair,
@@ -49,6 +58,28 @@ impl Repair {
             writer.discard();
             if self.cancelled.load(Ordering::Acquire) { CleanError::Aborted } else { error }
         })
+    }
+
+    /// The transactions among the batches added to `hole` that have no marker there, and may have none after it.
+    ///
+    /// An outdated source may still have aborted records whose marker this log has purged. They would share the outcome
+    /// of the producer's next transaction.
+    fn undecided_transactions(&self, hole: &Hole) -> Result<Vec<Transaction>, CleanError> {
+        let mut pieces = self.pieces.range(hole.offsets.clone()).peekable();
+        let is_outdated = self.has_gaps() && pieces.clone().any(|(_, piece)| piece.cleaned < self.own_purged);
+        let Some((spool, _)) = self.spool.as_ref().filter(|_| is_outdated) else { return Ok(Vec::new()) };
+        let (mut undecided, mut open) = (Vec::new(), OpenTransactions::new());
+        while let Some((_, piece)) = pieces.next() {
+            let mut walk = Walk::headers(&**spool, piece.positions.start, piece.positions.end);
+            while let Step::Batch(found) = walk.step()? {
+                track_open(&mut open, &found.header);
+            }
+            if pieces.peek().is_none_or(|(next, _)| **next > piece.end) {
+                let open = std::mem::take(&mut open).into_iter().filter(|_| piece.end < self.own_purged);
+                undecided.extend(open.map(|(id, start)| (id, start..piece.end)));
+            }
+        }
+        Ok(undecided)
     }
 }
 
@@ -93,6 +124,7 @@ impl Merge<'_> {
         if !repair.unfilled(hole).is_empty() || is_given_up || hole.flaw == Flaw::Replaced {
             self.keep_corrupt_bytes(hole)?;
         }
+        let undecided = repair.undecided_transactions(hole)?;
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {
             unfilled
                 .next_if(|offsets| offsets.start < *start)
@@ -100,7 +132,7 @@ impl Merge<'_> {
             let Some((spool, _)) = &repair.spool else { continue };
             let mut walk = Walk::in_chunks(&**spool, piece.positions.end, BUFFER_BYTES);
             walk.jump(piece.positions.start);
-            self.copy_spooled(walk, piece.end)?;
+            self.copy_spooled(walk, piece.end, if piece.cleaned < repair.own_purged { &undecided } else { &[] })?;
         }
         self.next = self.next.max(hole.offsets.end);
         unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))
@@ -129,8 +161,8 @@ impl Merge<'_> {
         Ok(())
     }
 
-    /// Copies added batches, whose offsets are below `limit`.
-    fn copy_spooled(&mut self, mut walk: Walk<'_>, limit: Offset) -> Result<(), CleanError> {
+    /// Copies added batches, whose offsets are below `limit`, except those of the transactions `left_out`.
+    fn copy_spooled(&mut self, mut walk: Walk<'_>, limit: Offset, left_out: &[Transaction]) -> Result<(), CleanError> {
         loop {
             let found = match walk.step()? {
                 Step::Batch(found) => found,
@@ -138,6 +170,9 @@ impl Merge<'_> {
                 Step::Flaw(_) => return Err(CleanError::Aborted),
             };
             let header = &found.header;
+            if left_out.iter().any(|(id, offsets)| *id == header.producer_id && offsets.contains(&header.base_offset)) {
+                continue;
+            }
             let is_placed = (self.next..limit).contains(&header.base_offset) && header.next_offset() <= limit;
             self.append(header, walk.batch(&found)?.filter(|_| is_placed).ok_or(CleanError::Aborted)?.bytes())?;
         }

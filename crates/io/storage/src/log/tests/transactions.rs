@@ -339,12 +339,29 @@ fn a_discard_ends_the_transactions_that_begin_in_fetched_batches() {
 }
 
 #[test]
-fn a_discard_drops_the_restored_transactions_whose_markers_may_be_purged() {
-    let (node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
+fn a_discard_drops_the_salvaged_transactions_whose_markers_may_be_purged() {
+    let mut intact = scripted(&FaultDisk::new(2), LogConfig::default());
+    let mut log = intact.open(LogConfig::default());
+    let copy = repair::content(&intact, &mut log).batches;
+    let (disk, config) = (FaultDisk::new(1), LogConfig { compact: true, ..one_batch_each() });
+    let mut node = scripted(&disk, config);
+    // A plain record, and one of a transaction.
+    unlink(&node, |name| [0, 3].iter().any(|base| name == format!("{base:020}.log")));
+    let mut log = segment_list::open_replicated(&mut node, config);
     log.note_purged(log.end());
-    repair::repair(&mut log, &Vec::new(), &(Offset(0)..Offset(16)), true);
-    let bases: Vec<_> = repair::content(&node, &mut log).batches.iter().map(|(offsets, _)| offsets.start.0).collect();
-    assert_eq!(bases, [0, 1, 2, 16, 17]);
+    repair::repair(&mut log, &copy, &repair::NOTHING, false);
+    let bases = repair::content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0);
+    assert_eq!(bases.take(4).collect::<Vec<_>>(), [0, 1, 2, 4]);
+}
+
+#[test]
+fn an_index_does_not_prove_the_commit_of_a_restored_transaction() {
+    let (_node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
+    let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
+    // From a replica that has compacted the aborted records away.
+    repair.add_evidence([crate::AbortEvidence { offsets: Offset(0)..Offset(16), aborted: Vec::new() }]);
+    log.give_up(&mut repair, Offset(0)..Offset(16)).unwrap();
+    assert_eq!(repair.presumed_aborted(), [(ProducerId(1), Offset(3)), (ProducerId(2), Offset(4))]);
 }
 
 #[test]
