@@ -95,6 +95,8 @@ pub struct Wanted {
     pub outside_transactions: Option<Offset>,
     /// The base offsets and CRCs of those lost batches whose headers are left.
     pub lost_batches: SortedSet<(Offset, u32)>,
+    /// What is not found of these offsets will be given up, so any record is *salvaged* there.
+    pub discards: Vec<OffsetRange>,
 }
 
 /// Which batches of a source can be used, besides the [lost ones](Wanted::lost_batches).
@@ -125,8 +127,6 @@ pub enum Mode {
     Merge,
     /// They replace the log from its start on, so they have to come from one source, and be complete.
     Replace,
-    /// Whatever is not found will be given up, so any record is better than none.
-    Salvage,
 }
 
 /// One round of requests. See the [module](self).
@@ -202,7 +202,7 @@ impl Search {
             Response::Batches { bytes, compaction } if !bytes.is_empty() => {
                 self.take_batches(source, bytes, compaction, epochs)
             }
-            Response::Outdated { bytes } if self.mode == Mode::Salvage => {
+            Response::Outdated { bytes } if self.salvages(&self.requested_hole()) => {
                 let pieces = self.take_batches(source, bytes, None, epochs);
                 // Waiting would settle nothing, because this log never gets in sync.
                 self.unavailable.retain(|other| *other != source);
@@ -243,6 +243,10 @@ impl Search {
     /// The hole at the cursor.
     fn requested_hole(&self) -> OffsetRange {
         self.wanted.holes.iter().find(|hole| hole.end > self.cursor).expect("one was requested").clone()
+    }
+
+    fn salvages(&self, hole: &OffsetRange) -> bool {
+        self.wanted.discards.iter().any(|offsets| offsets.start < hole.end && hole.start < offsets.end)
     }
 
     fn is_lost_batch(&self, batch: &Batch, hole: &OffsetRange, epochs: &impl Epochs) -> bool {
@@ -375,7 +379,7 @@ impl Search {
 
     fn trust(&self, hole: &OffsetRange, source: Option<Compaction>) -> Trust {
         let Some(own) = self.wanted.compaction else { return Trust::Contiguous };
-        if self.mode != Mode::Merge {
+        if self.mode == Mode::Replace || self.salvages(hole) {
             return Trust::Gaps;
         }
         // The source may have a record in the hole, whose tombstone this log has purged.

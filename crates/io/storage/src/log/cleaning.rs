@@ -122,6 +122,11 @@ impl Log {
         }
     }
 
+    /// Whether compaction may have removed records, also under an earlier `cleanup.policy`.
+    pub(super) fn was_compacted(&self) -> bool {
+        self.config.compact || self.first_dirty() > self.start
+    }
+
     fn next_of(&self, segment: &Segment) -> Offset {
         let after = self.segments.partition_point(|other| other.base <= segment.base);
         self.segments.get(after).map_or(self.end, |next| next.base)

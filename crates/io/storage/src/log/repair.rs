@@ -97,8 +97,9 @@ pub struct Repair {
 struct Piece {
     end: Offset,
     positions: Range<u64>,
-    /// How far their source is compacted.
+    /// How far their source is compacted and purged.
     cleaned: Offset,
+    purged: Offset,
 }
 
 impl Repair {
@@ -205,7 +206,8 @@ impl Repair {
         }
         self.purged = self.purged.max(purged.min(self.sealed_to));
         self.cleaned = self.cleaned.min(cleaned.max(offsets.start));
-        self.pieces.insert(offsets.start, Piece { end: offsets.end, positions: position..position + size, cleaned });
+        self.pieces
+            .insert(offsets.start, Piece { end: offsets.end, positions: position..position + size, cleaned, purged });
         Ok(())
     }
 
@@ -419,7 +421,7 @@ impl Log {
     /// Like [`Log::install`], for what [`Repair::write`] returned.
     pub fn install_repair(&mut self, repair: &Repair, group: CleanedGroup) -> Installed {
         let offsets = repair.offsets();
-        if repair.may_have_aborted && self.config.compact {
+        if repair.may_have_aborted && self.was_compacted() {
             // The source may still have aborted records that this log has compacted away.
             self.stale.add(offsets.start..self.end);
         } else if repair.aborted.is_none() {

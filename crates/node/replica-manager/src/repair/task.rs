@@ -228,9 +228,7 @@ impl Task {
         match partition.with_log(|log| log.next_repair(round.from, cx.now.wall))? {
             NextRepair::Job(mut repair) => {
                 repair.reread().map_err(|error| self.pause_after(error))?;
-                let is_wanted = |hole: &OffsetRange| round.discards.iter().any(|it| !intersection(it, hole).is_empty());
-                let mode = if repair.holes().iter().any(is_wanted) { Mode::Salvage } else { Mode::Merge };
-                round.attempt = Some(self.attempt(repair, mode, self.sources.reachable.clone(), None)?);
+                round.attempt = Some(self.attempt(repair, self.sources.reachable.clone(), None, &round.discards)?);
                 Ok(false)
             }
             NextRepair::AfterSync => {
@@ -273,14 +271,22 @@ impl Task {
     fn attempt(
         &self,
         repair: Box<Repair>,
-        mode: Mode,
         sources: Vec<Source>,
         replacing: Option<Replacing>,
+        discards: &[OffsetRange],
     ) -> Result<Attempt, Pause> {
         let compaction = repair.has_gaps().then(|| self.partition.compaction());
         let (holes, outside_transactions) = (repair.holes(), repair.outside_transactions());
         let lost_batches = repair.lost_batches().map_err(|error| self.pause_after(error.into()))?;
-        let wanted = Wanted { holes, log_start: repair.log_start(), compaction, outside_transactions, lost_batches };
+        let wanted = Wanted {
+            holes,
+            log_start: repair.log_start(),
+            compaction,
+            outside_transactions,
+            lost_batches,
+            discards: discards.to_vec(),
+        };
+        let mode = if replacing.is_some() { Mode::Replace } else { Mode::Merge };
         Ok(Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing })
     }
 
@@ -356,7 +362,9 @@ impl Task {
                 }
             }
         }
-        if repair.has_progress() {
+        // Salvaged records may be outdated, so they only go in as a part of a complete discard.
+        let is_discarded = |lost: &OffsetRange| round.discards.iter().any(|it| !intersection(it, lost).is_empty());
+        if repair.has_progress() && !repair.remaining().iter().any(is_discarded) {
             // The round then returns to what is left of the segment.
             self.install(repair, cx)?;
             round.attempt = None;
@@ -391,7 +399,7 @@ impl Task {
         if let Some(source) = replacing.sources.pop() {
             let end = replacing.end.max(self.partition.compaction().purged);
             if let Some(repair) = self.partition.with_log(|log| Ok(log.replacement(end)))? {
-                round.attempt = Some(self.attempt(Box::new(repair), Mode::Replace, vec![source], Some(replacing))?);
+                round.attempt = Some(self.attempt(Box::new(repair), vec![source], Some(replacing), &[])?);
                 return Ok(());
             }
             round.is_incomplete = true;
@@ -482,7 +490,8 @@ impl Task {
         };
         let is_lost = state == RepairState::Lost && !damage.is_empty();
         if is_lost {
-            let parts = round.discards.iter().flat_map(|given_up| missing.iter().map(|it| intersection(given_up, it)));
+            let parts =
+                round.discards.iter().flat_map(|offsets| damage.iter().map(|it| intersection(offsets, &it.offsets)));
             self.discards = parts.filter(|offsets| !offsets.is_empty()).collect();
         }
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {

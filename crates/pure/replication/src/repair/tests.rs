@@ -158,6 +158,14 @@ fn a_batch_that_is_known_to_be_the_lost_one_is_taken_from_any_source() {
     }
 }
 
+#[test]
+fn an_incompatible_source_is_only_used_for_the_holes_that_are_being_discarded() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    let (holes, discards) = (vec![Offset(2)..Offset(4), Offset(6)..Offset(8)], Vec::from([Offset(6)..Offset(8)]));
+    let wanted = Wanted { holes, compaction: at(12, 12), discards, ..Wanted::default() };
+    assert_eq!(run_for(wanted, &[with(0, Stored::Intact)], Mode::Merge, at(0, 0)).1, [6]);
+}
+
 /// Otherwise two logs with holes could wait for each other forever, because a hole stops compaction.
 #[test]
 fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() {

@@ -202,7 +202,7 @@ impl Log {
         let own = self.indexed_aborts(offsets)?;
         // Compaction removes an aborted transaction from the index along with its records.
         let forgotten_to = match own {
-            _ if !self.config.compact => Offset::ZERO,
+            _ if !self.was_compacted() => Offset::ZERO,
             Some(_) => self.first_dirty(),
             None => self.end,
         };
@@ -223,7 +223,8 @@ impl Log {
         others.retain(|(id, start)| !is_decided(*id, *start));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
-        let is_committed = |start: Offset| is_known && !(start < forgotten_to && repair.is_uncompacted(start));
+        let may_be_aborted = |start: Offset| start >= self.first_dirty() || repair.is_uncompacted(start);
+        let is_committed = |start: Offset| is_known && !(start < forgotten_to && may_be_aborted(start));
         let mut others: Vec<_> = others.into_iter().map(|(id, start)| (id, start, is_committed(start))).collect();
         if free.len() < others.len() {
             // Some ended later. A transaction needs no marker if the producer's next one has the same outcome.

@@ -74,7 +74,12 @@ impl Repair {
             while let Step::Batch(found) = walk.step()? {
                 track_open(&mut open, &found.header);
             }
-            if pieces.peek().is_none_or(|(next, _)| **next > piece.end) {
+            // Another source may have purged a marker too.
+            let is_continued = pieces.peek().is_some_and(|(start, next)| {
+                let is_same_source = (next.cleaned, next.purged) == (piece.cleaned, piece.purged);
+                **start == piece.end && (is_same_source || next.purged <= piece.end)
+            });
+            if !is_continued {
                 let open = std::mem::take(&mut open).into_iter().filter(|_| piece.end < self.own_purged);
                 undecided.extend(open.map(|(id, start)| (id, start..piece.end)));
             }
@@ -120,11 +125,11 @@ impl Merge<'_> {
         // Offsets below the log start stay a hole too, because a crash can move the start back.
         let mut unfilled = repair.unfilled_from(hole, hole.offsets.start).into_iter().peekable();
         let is_given_up = repair.given_up.iter().any(|offsets| hole.offsets.contains(&offsets.start));
+        let undecided = repair.undecided_transactions(hole)?;
         // The source may have discarded records that only this unverified segment still has.
-        if !repair.unfilled(hole).is_empty() || is_given_up || hole.flaw == Flaw::Replaced {
+        if !repair.unfilled(hole).is_empty() || is_given_up || !undecided.is_empty() || hole.flaw == Flaw::Replaced {
             self.keep_corrupt_bytes(hole)?;
         }
-        let undecided = repair.undecided_transactions(hole)?;
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {
             unfilled
                 .next_if(|offsets| offsets.start < *start)
