@@ -69,6 +69,10 @@ pub struct Repair {
     spool: Option<(Arc<dyn DiskFile>, u64)>,
     /// By first offset.
     pieces: SortedMap<Offset, Piece>,
+    /// Numbers the logs that the pieces come from.
+    source: u32,
+    /// The offsets that may be given up.
+    discards: Vec<OffsetRange>,
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
     evidence: Vec<AbortEvidence>,
@@ -81,9 +85,8 @@ pub struct Repair {
     largest: Option<Timestamp>,
     /// How far the log is compacted afterward, at most.
     cleaned: Offset,
+    /// How far it is purged afterward.
     purged: Offset,
-    /// How far the log was purged before. Only a discard adds batches from a source that is not compacted that far.
-    own_purged: Offset,
     /// The base offset of the active segment, which a replacement cannot go beyond.
     sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
@@ -97,7 +100,8 @@ pub struct Repair {
 struct Piece {
     end: Offset,
     positions: Range<u64>,
-    /// How far their source is compacted and purged.
+    source: u32,
+    /// How far that is compacted and purged.
     cleaned: Offset,
     purged: Offset,
 }
@@ -204,10 +208,12 @@ impl Repair {
             }
             rest = behind;
         }
-        self.purged = self.purged.max(purged.min(self.sealed_to));
+        self.purged = self.purged.max(purged);
         self.cleaned = self.cleaned.min(cleaned.max(offsets.start));
-        self.pieces
-            .insert(offsets.start, Piece { end: offsets.end, positions: position..position + size, cleaned, purged });
+        self.pieces.insert(
+            offsets.start,
+            Piece { end: offsets.end, positions: position..position + size, source: self.source, cleaned, purged },
+        );
         Ok(())
     }
 
@@ -368,6 +374,8 @@ impl Log {
             epochs: self.epoch_check(&(segments[0].base..Offset(i64::MAX))),
             spool: None,
             pieces: SortedMap::new(),
+            source: 0,
+            discards: Vec::new(),
             given_up: Vec::new(),
             evidence: Vec::new(),
             presumed_aborted: Vec::new(),
@@ -375,8 +383,7 @@ impl Log {
             new_epochs: SortedMap::new(),
             largest: None,
             cleaned: Offset(i64::MAX),
-            purged: Offset::ZERO,
-            own_purged: self.purged,
+            purged: self.purged,
             sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),

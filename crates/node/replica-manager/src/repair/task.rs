@@ -270,11 +270,12 @@ impl Task {
 
     fn attempt(
         &self,
-        repair: Box<Repair>,
+        mut repair: Box<Repair>,
         sources: Vec<Source>,
         replacing: Option<Replacing>,
         discards: &[OffsetRange],
     ) -> Result<Attempt, Pause> {
+        repair.set_discards(discards);
         let compaction = repair.has_gaps().then(|| self.partition.compaction());
         let (holes, outside_transactions) = (repair.holes(), repair.outside_transactions());
         let lost_batches = repair.lost_batches().map_err(|error| self.pause_after(error.into()))?;
@@ -329,6 +330,9 @@ impl Task {
             }
         };
         *request = None;
+        if search.next_request().is_none_or(|(next, _)| next != source) {
+            repair.next_source();
+        }
         // A replica that is out of sync may have other transactions at these offsets.
         if matches!(source, Source::Replica { is_in_sync: true, .. }) {
             repair.add_evidence(evidence);

@@ -55,6 +55,16 @@ impl AbortEvidence {
 }
 
 impl Repair {
+    /// Announces the offsets that an operator gives up. The batches added to their holes may then be outdated.
+    pub fn set_discards(&mut self, discards: &[OffsetRange]) {
+        self.discards = discards.to_vec();
+    }
+
+    /// Notes that the batches added from now on come from another log.
+    pub fn next_source(&mut self) {
+        self.source += 1;
+    }
+
     /// Lets [`Log::give_up`] use the transaction indexes of in-sync replicas.
     pub fn add_evidence(&mut self, evidence: impl IntoIterator<Item = AbortEvidence>) {
         self.evidence.extend(evidence);
@@ -125,6 +135,7 @@ impl Log {
         let segment = &self.segments[at];
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
+        repair.next_source();
         let known = Expected::sealed(segment.base..segment.next_offset, segment.may_have_gaps);
         let start = Cursor { position: 0, next: segment.base };
         let anchors = Anchors::none(Layout::Unknown);
@@ -139,7 +150,7 @@ impl Log {
                         self.fill_gap(repair, at, next..header.base_offset, &mut open)?;
                         next = header.base_offset;
                     }
-                    repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, Offset::ZERO))?;
+                    repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, self.purged))?;
                     next = header.next_offset();
                     track_open(&mut open, &header);
                 }
@@ -200,12 +211,7 @@ impl Log {
         open: &mut OpenTransactions,
     ) -> Result<Vec<u8>, DiskError> {
         let own = self.indexed_aborts(offsets)?;
-        // Compaction removes an aborted transaction from the index along with its records.
-        let forgotten_to = match own {
-            _ if !self.was_compacted() => Offset::ZERO,
-            Some(_) => self.first_dirty(),
-            None => self.end,
-        };
+        let is_own_index = own.is_some();
         let aborted = own.or_else(|| repair.evidence.iter().find_map(|it| it.about(offsets)));
         let (is_known, aborted) = (aborted.is_some(), aborted.unwrap_or_default());
         let lost_aborts = aborted.iter().filter(|entry| offsets.contains(&entry.last_offset));
@@ -223,8 +229,10 @@ impl Log {
         others.retain(|(id, start)| !is_decided(*id, *start));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
-        let may_be_aborted = |start: Offset| start >= self.first_dirty() || repair.is_uncompacted(start);
-        let is_committed = |start: Offset| is_known && !(start < forgotten_to && may_be_aborted(start));
+        // Compaction removes an aborted transaction from the index along with its records. So the index says nothing
+        // about records from a log that is less compacted.
+        let may_be_unlisted = |start| repair.is_uncompacted(start) || !is_own_index && start >= self.first_dirty();
+        let is_committed = |start: Offset| is_known && !(self.was_compacted() && may_be_unlisted(start));
         let mut others: Vec<_> = others.into_iter().map(|(id, start)| (id, start, is_committed(start))).collect();
         if free.len() < others.len() {
             // Some ended later. A transaction needs no marker if the producer's next one has the same outcome.

@@ -48,7 +48,7 @@ impl Repair {
     pub fn write(&self, pace: Pace<'_>) -> Result<CleanedGroup, CleanError> {
         self.check_space(0)?;
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
-        writer.purged = self.purged;
+        writer.purged = self.purged.min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;
@@ -60,14 +60,17 @@ impl Repair {
         })
     }
 
-    /// The transactions among the batches added to `hole` that have no marker there, and may have none after it.
+    /// The transactions among the batches that a discard has added to `hole` that have no marker there, and may have
+    /// none after it.
     ///
     /// An outdated source may still have aborted records whose marker this log has purged. They would share the outcome
     /// of the producer's next transaction.
     fn undecided_transactions(&self, hole: &Hole) -> Result<Vec<Transaction>, CleanError> {
         let mut pieces = self.pieces.range(hole.offsets.clone()).peekable();
-        let is_outdated = self.has_gaps() && pieces.clone().any(|(_, piece)| piece.cleaned < self.own_purged);
-        let Some((spool, _)) = self.spool.as_ref().filter(|_| is_outdated) else { return Ok(Vec::new()) };
+        let is_discarded = self.discards.iter().any(|it| it.start < hole.offsets.end && hole.offsets.start < it.end);
+        let Some((spool, _)) = self.spool.as_ref().filter(|_| is_discarded && self.has_gaps()) else {
+            return Ok(Vec::new());
+        };
         let (mut undecided, mut open) = (Vec::new(), OpenTransactions::new());
         while let Some((_, piece)) = pieces.next() {
             let mut walk = Walk::headers(&**spool, piece.positions.start, piece.positions.end);
@@ -76,11 +79,10 @@ impl Repair {
             }
             // Another source may have purged a marker too.
             let is_continued = pieces.peek().is_some_and(|(start, next)| {
-                let is_same_source = (next.cleaned, next.purged) == (piece.cleaned, piece.purged);
-                **start == piece.end && (is_same_source || next.purged <= piece.end)
+                **start == piece.end && (next.source == piece.source || next.purged <= piece.end)
             });
             if !is_continued {
-                let open = std::mem::take(&mut open).into_iter().filter(|_| piece.end < self.own_purged);
+                let open = std::mem::take(&mut open).into_iter().filter(|_| piece.end < self.purged);
                 undecided.extend(open.map(|(id, start)| (id, start..piece.end)));
             }
         }
@@ -137,7 +139,7 @@ impl Merge<'_> {
             let Some((spool, _)) = &repair.spool else { continue };
             let mut walk = Walk::in_chunks(&**spool, piece.positions.end, BUFFER_BYTES);
             walk.jump(piece.positions.start);
-            self.copy_spooled(walk, piece.end, if piece.cleaned < repair.own_purged { &undecided } else { &[] })?;
+            self.copy_spooled(walk, piece.end, if piece.cleaned < repair.purged { &undecided } else { &[] })?;
         }
         self.next = self.next.max(hole.offsets.end);
         unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))

@@ -136,6 +136,9 @@ pub(super) fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up
             }
             NextRepair::Nothing => break,
         };
+        if gives_up {
+            repair.set_discards(&repair.holes());
+        }
         for hole in repair.holes() {
             for part in [hole.start..hole.end.min(lost.start), hole.start.max(lost.end)..hole.end] {
                 let batches = copy.iter().filter(|(offsets, _)| part.contains(&offsets.start));

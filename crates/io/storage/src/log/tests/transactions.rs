@@ -349,7 +349,7 @@ fn a_discard_drops_the_salvaged_transactions_whose_markers_may_be_purged() {
     unlink(&node, |name| [0, 3].iter().any(|base| name == format!("{base:020}.log")));
     let mut log = segment_list::open_replicated(&mut node, config);
     log.note_purged(log.end());
-    repair::repair(&mut log, &copy, &repair::NOTHING, false);
+    repair::repair(&mut log, &copy, &repair::NOTHING, true);
     let bases = repair::content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0);
     assert_eq!(bases.take(4).collect::<Vec<_>>(), [0, 1, 2, 4]);
 }
