@@ -160,7 +160,7 @@ impl Segment {
     pub(crate) fn first_flaw(&self, log: &CommittedLog) -> Option<usize> {
         let mut position = 0;
         for batch in self.batches.iter().filter(|batch| batch.is_intact()) {
-            if batch.bytes.start > position && batch.offsets.start > log.trim_requested {
+            if batch.bytes.start > position && batch.offsets.start > log.first_undeleted() {
                 return Some(position);
             }
             position = batch.bytes.end;

@@ -44,7 +44,7 @@ impl World {
         let replica = &copies.hosts[host];
         for (i, segment) in replica.segments.iter().enumerate() {
             let end = replica.segments.get(i + 1).map_or(committed.end(), |next| next.base);
-            if let Some(position) = segment.first_flaw(committed).filter(|_| end > committed.trim_requested) {
+            if let Some(position) = segment.first_flaw(committed).filter(|_| end > committed.first_undeleted()) {
                 return Some(format!("{} is corrupt at byte {position}", segment.file.name));
             }
         }

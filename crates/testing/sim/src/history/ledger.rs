@@ -219,6 +219,12 @@ impl CommittedLog {
         !self.is_retained(offset) || self.record(offset).may_be_lost && is_discarded()
     }
 
+    /// The first offset that an operator has neither deleted nor discarded.
+    pub(crate) fn first_undeleted(&self) -> i64 {
+        let is_discarded = |offset: &i64| *offset < self.end() && self.was_salvaged(*offset);
+        (self.trim_requested..).find(|offset| !is_discarded(offset)).expect("the log ends")
+    }
+
     /// A discard keeps whatever any replica has of the lost offsets, even if another has purged its tombstone.
     fn was_salvaged(&self, offset: i64) -> bool {
         self.record(offset).may_be_lost && self.discarded.iter().any(|offsets| offsets.contains(&offset))
