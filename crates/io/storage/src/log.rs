@@ -270,6 +270,7 @@ impl Log {
     /// it came from a batch with a damaged epoch, which no checksum covers.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         self.purged = self.purged.min(self.end);
+        self.cleaning.source_cleaned = self.cleaning.source_cleaned.min(self.end);
         self.preserved.outdated_end = None;
         if self.epochs.latest().is_some_and(|latest| latest > epoch) {
             self.epoch_trust = EpochTrust::starting_at(self.end);

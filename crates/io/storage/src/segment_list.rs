@@ -11,6 +11,7 @@
 //! hole <base> <from byte> <to byte> <from offset> <to offset> [replaced]
 //! hole 9223372036854775807 0 0 0 0 old|new <base> …   a segment on either side of a swap in progress
 //! hole 9223372036854775807 0 0 0 0 cleaned <offset>   how far these segments are compacted
+//! hole 9223372036854775807 0 0 0 0 copied <offset>    how far the logs were compacted that they come from
 //! hole 9223372036854775807 0 0 0 0 gapless <offset>   no gap begins between here and the recovery point
 //! hole 9223372036854775807 0 0 0 0 skipped <offset>   the last hole that the producer state has skipped
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
@@ -76,6 +77,8 @@ pub(crate) struct Listed {
     pub(crate) purged: Offset,
     /// See [`Log::first_dirty`](crate::Log::first_dirty). Unlike the checkpoint, it is restored along with a backup.
     pub(crate) cleaned: Option<Offset>,
+    /// See [`Log::clean_to`](crate::Log::clean_to).
+    pub(crate) source_cleaned: Offset,
     /// No unsealed segment has a gap between this offset and the recovery point. The list is saved before the recovery
     /// point passes a new gap, so recovery can verify the offsets after the last index entry.
     pub(crate) gapless_from: Option<Offset>,
@@ -161,6 +164,7 @@ impl Listed {
         self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
         self.purged = self.purged.min(to);
         self.cleaned = self.cleaned.min(Some(to));
+        self.source_cleaned = self.source_cleaned.min(to);
     }
 
     fn to_bytes(&self, generation: Uuid) -> Vec<u8> {
@@ -192,6 +196,9 @@ impl Listed {
         }
         if let Some(cleaned) = self.cleaned {
             _ = write!(text, "\n{EXTENSION_PREFIX}cleaned {cleaned}");
+        }
+        if self.source_cleaned > Offset::ZERO {
+            _ = write!(text, "\n{EXTENSION_PREFIX}copied {}", self.source_cleaned);
         }
         if let Some(from) = self.gapless_from {
             _ = write!(text, "\n{EXTENSION_PREFIX}gapless {from}");
@@ -246,6 +253,7 @@ impl Listed {
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
+                ["copied", to] => listed.source_cleaned = offset(to)?,
                 ["gapless", from] => listed.gapless_from = Some(offset(from)?),
                 ["skipped", hole] => listed.skipped_hole = offset(hole)?,
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
@@ -566,6 +574,7 @@ mod tests {
         let mut listed = Listed {
             purged: Offset(15),
             cleaned: Some(Offset(20)),
+            source_cleaned: Offset(40),
             skipped_hole: Offset(11),
             gapless_from: Some(Offset(31)),
             active: Some((

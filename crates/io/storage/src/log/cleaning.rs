@@ -29,6 +29,8 @@ pub(super) struct CleaningState {
     pub(super) swap: Option<Swap>,
     /// The first dirty offset when it was last looked up. Fetches need it, and must not wait for the directory's lock.
     pub(super) first_dirty: Offset,
+    /// How far the logs were compacted that this one was copied from.
+    pub(super) source_cleaned: Offset,
     /// Repairs hold weak references, so they are canceled when another log takes the place of this one.
     pub(super) alive: Arc<()>,
 }
@@ -111,6 +113,21 @@ impl Log {
             self.cleaning.first_dirty = offsets.end;
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(offsets.end));
         }
+    }
+
+    /// Notes how far the log is compacted from which the next records are copied; -1 if that is unknown.
+    pub fn note_source_cleaned(&mut self, to: Offset) {
+        let before = self.cleaning.source_cleaned;
+        let cleaned = if self.start == self.end { to.max(Offset::ZERO) } else { before.min(to.max(self.end)) };
+        self.cleaning.source_cleaned = cleaned;
+        self.sync.list_changed |= cleaned != before;
+    }
+
+    /// No record is left that a record or marker below this offset cancels. In an incomplete copy of a compacted log,
+    /// this is beyond the end, which lets that copy serve repairs.
+    #[must_use]
+    pub fn clean_to(&self) -> Offset {
+        self.first_dirty().max(self.cleaning.source_cleaned)
     }
 
     /// The start of the part that has not been cleaned yet.
@@ -326,6 +343,7 @@ impl Log {
     pub(super) fn cut_cleaned(&mut self, to: Offset) -> bool {
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
         self.cleaning.first_dirty = self.cleaning.first_dirty.min(to);
+        self.cleaning.source_cleaned = self.cleaning.source_cleaned.min(to);
         let is_beyond = cleaned.is_some_and(|cleaned| cleaned > to);
         if is_beyond {
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(to));

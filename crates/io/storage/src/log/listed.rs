@@ -131,7 +131,7 @@ impl Log {
         listed.gapless_from = listed.gapless_from.map(|from| from.max(listed.sealed_to)).filter(|_| !is_deferred);
         if is_deferred {
             (listed.active, listed.purged) = (None, listed.purged.max(purged));
-            (listed.cleaned, expected.is_complete) = (None, false);
+            (listed.cleaned, listed.source_cleaned, expected.is_complete) = (None, Offset::ZERO, false);
         } else {
             expected.saved = Some(*found);
         }
@@ -346,6 +346,7 @@ impl Log {
         }
         (self.purged, self.unverified_start) = (listed.purged, listed.unverified_start);
         self.skipped_hole = listed.skipped_hole.min(self.end);
+        self.cleaning.source_cleaned = listed.source_cleaned;
         // An operator deletes the checkpoint to compact everything again.
         let checkpoint = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
         listed.cleaned = listed.cleaned.min(checkpoint.and(Some(self.end)));
@@ -437,6 +438,7 @@ impl Log {
             segments: self.segments.first()?.base..self.segments.last()?.base,
             purged: self.purged,
             gapless_from: self.gapless_from,
+            source_cleaned: self.cleaning.source_cleaned,
             skipped_hole: self.skipped_hole,
             unverified_start: self.unverified_start,
             cleaned: Some(self.first_dirty())
@@ -467,6 +469,7 @@ impl Log {
             seals: segments.map(|segment| (segment.base, segment.listed())).collect(),
             purged: self.purged,
             cleaned: self.config.compact.then(|| self.first_dirty()),
+            source_cleaned: self.cleaning.source_cleaned,
             stale: self.stale.get(),
         }
     }
@@ -507,6 +510,7 @@ pub(super) struct ListSync {
     segments: OffsetRange,
     purged: Offset,
     gapless_from: Offset,
+    source_cleaned: Offset,
     skipped_hole: Offset,
     unverified_start: Option<Offset>,
     /// For a list that has no such offset yet, because the log was copied or moved here.
@@ -531,6 +535,7 @@ impl ListSync {
 
     /// Other jobs may have changed the list since the sync began, so this only adds to it.
     fn apply(&self, listed: &mut Listed, sealed: impl Iterator<Item = (Offset, Seal)>) {
+        let is_unsealed = listed.segments.is_empty();
         if listed.sealed_to == Offset::ZERO {
             listed.first = self.segments.start;
         }
@@ -542,6 +547,9 @@ impl ListSync {
         listed.sealed_to = listed.sealed_to.max(self.segments.end);
         listed.purged = listed.purged.max(self.purged);
         listed.cleaned = listed.cleaned.or(self.cleaned);
+        // A repair may have lowered it since, and only a log without sealed segments has had none.
+        listed.source_cleaned =
+            if is_unsealed { self.source_cleaned } else { listed.source_cleaned.min(self.source_cleaned) };
         listed.gapless_from = Some(self.gapless_from.max(listed.sealed_to));
         (listed.unverified_start, listed.skipped_hole) = (self.unverified_start, self.skipped_hole);
         (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
@@ -557,8 +565,9 @@ pub(crate) struct ListSwap {
     seals: Vec<(Offset, Seal)>,
     holes: Vec<(Offset, Hole)>,
     purged: Offset,
-    /// A repair may have lowered it.
+    /// A repair may have lowered these.
     cleaned: Option<Offset>,
+    source_cleaned: Offset,
     stale: Option<OffsetRange>,
 }
 
@@ -574,6 +583,7 @@ impl ListSwap {
             listed.begin_swap(&self.offsets(), &self.seals);
             listed.holes.extend(self.holes.iter().cloned());
             (listed.purged, listed.cleaned) = (listed.purged.max(self.purged), self.cleaned);
+            listed.source_cleaned = self.source_cleaned;
             listed.stale = union(listed.stale.take(), self.stale.clone());
         })
     }

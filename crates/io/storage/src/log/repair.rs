@@ -417,6 +417,7 @@ impl Log {
             repair.aborted = self.known_aborted(at).map_err(|error| self.shared.to_append_error(&error))?;
         }
         // The new batches may be less compacted. Their old values must not outlive the tombstones.
+        self.cleaning.source_cleaned = self.cleaning.source_cleaned.min(repair.cleaned);
         if self.config.compact {
             self.cleaning.first_dirty = repair.cleaned.min(self.first_dirty());
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(self.cleaning.first_dirty));

@@ -267,7 +267,7 @@ const NOTHING: LeaderResponse<'static> = LeaderResponse {
     log_start: Offset(0),
     cleaned_by_all: Offset::NONE,
     purged: Offset::NONE,
-    is_purged_part_clean: false,
+    cleaned: Offset::NONE,
     repair_count: 0,
     records: &[],
 };
@@ -305,12 +305,11 @@ pub(crate) fn a_follower_cuts_what_differs_before_it_takes_more_for_committed() 
 fn a_copy_from_a_leader_that_is_purged_further_than_it_is_compacted_is_not_continued_elsewhere() {
     for (is_clean, is_next_clean) in [(true, true), (false, true), (true, false), (false, false)] {
         let (cluster, partition) = follower_with(&[("log.cleanup.policy", "compact")]);
-        let fetch = |is_purged_part_clean| {
+        let fetch = |is_clean| {
             let (asked, mut records) = (position(&partition), batch(&["value"]));
             patch_placement(&mut records, asked.offset, LeaderEpoch(9));
-            let (purged, high_watermark) = (Offset(10), Offset(20));
-            let response =
-                LeaderResponse { records: &records, purged, is_purged_part_clean, high_watermark, ..NOTHING };
+            let (purged, cleaned, high_watermark) = (Offset(10), Offset(if is_clean { 10 } else { 9 }), Offset(20));
+            let response = LeaderResponse { records: &records, purged, cleaned, high_watermark, ..NOTHING };
             _ = partition.handle_fetch_response(asked, &response, cluster.now);
             partition.log_end().0
         };

@@ -90,7 +90,7 @@ pub(super) fn leader_response<'a>(data: &'a PartitionData<'_>) -> LeaderResponse
         log_start: data.log_start_offset,
         cleaned_by_all: data.cleaned_offset,
         purged: data.purged_offset,
-        is_purged_part_clean: data.is_purged_part_clean,
+        cleaned: data.leader_cleaned_offset,
         repair_count: data.repair_count,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }

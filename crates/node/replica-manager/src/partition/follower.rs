@@ -48,8 +48,9 @@ pub struct LeaderResponse<'a> {
     pub cleaned_by_all: Offset,
     /// How far the leader's log is purged of tombstones and markers; -1 if it does not say.
     pub purged: Offset,
-    /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
-    pub is_purged_part_clean: bool,
+    /// How far the leader's own log is compacted; -1 if it does not say. That can be below `purged` after a repair, or
+    /// a copy from Apache Kafka.
+    pub cleaned: Offset,
     /// See [`LeaderLog::repair_count`].
     pub repair_count: i32,
     /// Batches; the last one may be incomplete.
@@ -174,8 +175,8 @@ impl OpenPartition {
         if response.purged < Offset::ZERO {
             return if self.has_missed_tombstones(response, now) { Verdict::Outdated } else { Verdict::Clean };
         }
-        let LeaderResponse { purged, repair_count, is_purged_part_clean: is_clean, .. } = *response;
-        let leader = LeaderLog { epoch: self.state.epoch, purged, repair_count, is_clean };
+        let LeaderResponse { purged, repair_count, cleaned, .. } = *response;
+        let leader = LeaderLog { epoch: self.state.epoch, purged, repair_count, is_clean: cleaned >= purged };
         let offsets = self.log.start()..self.log.end();
         let verdict = self.copy.check(&offsets, self.log.purged_offset(), leader);
         if verdict == Verdict::Clean && offsets.end < purged {
@@ -424,6 +425,7 @@ impl Partition {
             && inner.log.config().compact
             && repair::is_compacted(records, inner.log.end());
         let from = inner.log.end();
+        inner.log.note_source_cleaned(response.cleaned);
         let mut appended = inner.log.append_as_follower(records, now.wall);
         if let Err(storage::AppendError::UnexpectedOffset { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
@@ -439,7 +441,7 @@ impl Partition {
         let purged = response.purged.min(inner.log.end());
         if verdict == Verdict::Unclean {
             inner.log.note_purged(purged);
-        } else if response.is_purged_part_clean {
+        } else if response.cleaned >= response.purged {
             inner.log.note_copied_clean(from..purged);
         }
         if may_be_purged {

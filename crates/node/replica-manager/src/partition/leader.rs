@@ -244,7 +244,7 @@ impl Partition {
                 readable_end: offset,
                 min_cleaned_offset: Offset::NONE,
                 purged_offset: Offset::NONE,
-                is_purged_part_clean: false,
+                leader_cleaned_offset: Offset::NONE,
                 repair_count: 0,
                 is_outdated: false,
                 is_repairing: false,

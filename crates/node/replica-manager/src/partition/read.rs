@@ -116,8 +116,8 @@ pub struct ReadInfo {
     pub min_cleaned_offset: Offset,
     /// [`storage::Log::purged_offset`], for followers of a compacted log and for repairs; -1 otherwise.
     pub purged_offset: Offset,
-    /// Whether the leader is known to be compacted that far. It may not be after a repair, or a copy from Apache Kafka.
-    pub is_purged_part_clean: bool,
+    /// How far this replica has compacted its log, for followers below that offset; -1 otherwise.
+    pub leader_cleaned_offset: Offset,
     /// How many repairs have changed the log, for readers below `purged_offset`.
     pub repair_count: i32,
     /// Whether `range` is in an [outdated log](storage::OutdatedLog). Only a repair gets those records.
@@ -614,6 +614,7 @@ impl OpenPartition {
             Some(_) if self.log.config().compact => (self.min_cleaned_offset(), self.log.purged_offset()),
             _ => (Offset::NONE, Offset::NONE),
         };
+        let leader_cleaned = request.follower.and(self.log.cleaned_offset());
         ReadInfo {
             high_watermark,
             last_stable: self.log.last_stable_offset(high_watermark),
@@ -621,7 +622,7 @@ impl OpenPartition {
             readable_end: self.readable_end(request.isolation),
             min_cleaned_offset: cleaned_by_all,
             purged_offset: purged,
-            is_purged_part_clean: request.offset < purged && purged <= self.log.first_dirty(),
+            leader_cleaned_offset: leader_cleaned.filter(|cleaned| *cleaned > request.offset).unwrap_or(Offset::NONE),
             repair_count: if request.offset < purged { self.repair.installed } else { 0 },
             is_outdated: false,
             is_repairing: false,

@@ -30,7 +30,7 @@ pub(super) struct RepairWaits {
 
 impl OpenPartition {
     pub(super) fn compaction(&self) -> Compaction {
-        Compaction { cleaned: self.log.first_dirty(), purged: self.log.purged_offset() }
+        Compaction { cleaned: self.log.clean_to(), purged: self.log.purged_offset() }
     }
 }
 

@@ -228,9 +228,9 @@ pub struct PartitionData<'a> {
     /// Milena's own, for repairs: whether `hole_end` is the responder's verified log start offset.
     #[field(versions = "12+", tag = 20003, ignorable)]
     pub is_trimmed: bool,
-    /// Milena's own, for followers: whether the leader's log is known to be compacted up to `purged_offset`.
-    #[field(versions = "12+", tag = 20004, ignorable)]
-    pub is_purged_part_clean: bool,
+    /// Milena's own, for followers: how far the leader's own log is compacted, if beyond the fetch offset; else -1.
+    #[field(versions = "12+", tag = 20004, default = Offset(-1), ignorable)]
+    pub leader_cleaned_offset: Offset,
     /// Milena's own, for followers below `purged_offset`: how many repairs the leader has made to its log.
     #[field(versions = "12+", tag = 20005, ignorable)]
     pub repair_count: i32,

@@ -236,3 +236,17 @@ fn a_log_knows_how_far_it_is_compacted_after_losing_its_list_or_its_end() {
         assert_eq!((log.first_dirty(), log.purged_offset()), before, "lost end: {loses_end}");
     }
 }
+
+#[test]
+fn an_incomplete_copy_stays_as_clean_as_its_least_compacted_source() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { compact: true, ..small() });
+    let mut log = node.open(config);
+    for (source, expected) in [(50, 50), (60, 50), (40, 40), (-1, 3)] {
+        log.note_source_cleaned(Offset(source));
+        append(&mut log, &batch(1)).unwrap();
+        sync(&mut log, SyncScope::Checkpoint);
+        node.stop(log);
+        log = open_replicated(&mut node, config);
+        assert_eq!(log.clean_to(), Offset(expected));
+    }
+}

@@ -16,6 +16,9 @@ impl World {
         let files = disk.view(dir).unwrap_or_default();
         let Some(list) = files.iter().find(|file| &*file.name == LIST && !file.content.is_empty()) else { return };
         let Some(deleted) = self.draw_deleted_segments(host, log) else { return };
+        if self.is_copying_compacted(host, log) && !self.may_lose_replica(host, log) {
+            return;
+        }
         let replica = &self.replicas[log].hosts[host];
         let loses_hints = replica.has_corrupt_hints || !is_running && self.faults.bool();
         if loses_hints && is_running {

@@ -41,6 +41,16 @@ impl World {
             .all(|offset| *offset >= tail && is_present[*offset as usize])
     }
 
+    /// Whether a replica has yet to compact as far as the others have. Only its segment list then tells its copy from a
+    /// backup with deleted keys.
+    pub(super) fn is_copying_compacted(&self, host: usize, log: usize) -> bool {
+        let (committed, replicas) = (&self.history.ledger.logs[log], &self.replicas[log].hosts);
+        let cleaned = |host: usize| replicas[host].saved_cleaner_offset(&self.hosts[host].disk, committed);
+        committed.is_compacted
+            && replicas[host].has_lost_end
+            && (0..replicas.len()).any(|other| cleaned(other) > cleaned(host))
+    }
+
     fn provided_by_host(&self, host: usize, log: usize) -> Vec<Range<i64>> {
         let replica = &self.replicas[log].hosts[host];
         if replica.is_being_replaced() {
@@ -50,6 +60,9 @@ impl World {
         let (disk, committed) = (&self.hosts[host].disk, &self.history.ledger.logs[log]);
         if replica.saved_cleaner_offset(disk, committed) < replica.cleaned_before_restore {
             // It has values whose tombstones the others have purged. If it loses those too, nothing shows which.
+            return Vec::new();
+        }
+        if replica.lacks_checksums() && self.is_copying_compacted(host, log) {
             return Vec::new();
         }
         let recovery_point = replica.saved_recovery_point(disk, committed);
