@@ -52,9 +52,10 @@ impl Operator {
         let ledger = &cx.history.ledger;
         let log = cx.rng.usize(..ledger.logs.len());
         let is_trimmed = |hole: &Hole| hole.log == log && hole.offsets.start < ledger.logs[log].trim_requested;
-        // The leader may have deleted remote segments for a failed trim, and then lost its own record of it.
-        let has_failed =
-            ledger.logs[log].is_tiered && ledger.logs[log].trim_acknowledged < ledger.logs[log].trim_requested;
+        // The leader may have deleted remote segments or last copies for a failed trim, and then lost its record of it.
+        let committed = &ledger.logs[log];
+        let has_failed = (committed.is_tiered || committed.may_forget_trim)
+            && committed.trim_acknowledged < committed.trim_requested;
         if cx.is_ending && (self.has_old_peer || has_failed) && ledger.holes.iter().any(is_trimmed) {
             return self.trim(log, cx);
         }

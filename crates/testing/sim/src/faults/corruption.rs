@@ -270,6 +270,7 @@ impl World {
         if self.may_lose_replica(host, log) {
             self.hosts[host].disk.delete(dir);
             self.replicas[log].hosts[host].has_lost_end = true;
+            self.history.ledger.logs[log].lose_replica();
             self.note_corruption(host, log, "partition directories deleted", format_args!("{}", dir.display()));
         }
     }
@@ -313,6 +314,7 @@ impl World {
         }
         replica.has_lost_end = true;
         replica.unlisted.extend(newer);
+        self.history.ledger.logs[log].lose_replica();
         self.note_corruption(host, log, what, format_args!("{}", dir.display()));
     }
 

@@ -42,6 +42,8 @@ pub(crate) struct CommittedLog {
     pub(crate) trim_acknowledged: i64,
     /// The offsets that the operator has asked to discard.
     pub(crate) discarded: Vec<Range<i64>>,
+    /// Whether a replica was deleted or restored while it may have been the only one that knew of a trim.
+    pub(crate) may_forget_trim: bool,
     /// Those of them that were never committed, and of which the simulator has destroyed the only copy.
     pub(crate) abandoned: Vec<Range<i64>>,
     /// The offsets of the compacted segments in which a base offset was corrupted.
@@ -242,6 +244,10 @@ impl CommittedLog {
         let is_exact = !self.misplaced.iter().chain(&misplaced).cloned().flatten().any(is_lost);
         self.misplaced.extend(misplaced.filter(|_| is_exact));
         is_exact
+    }
+
+    pub(crate) fn lose_replica(&mut self) {
+        self.may_forget_trim |= self.trim_acknowledged < self.trim_requested;
     }
 
     pub(crate) fn allow_loss(&mut self, offset: i64) {
