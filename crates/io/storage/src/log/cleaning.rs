@@ -116,11 +116,20 @@ impl Log {
     }
 
     /// Notes how far the log is compacted from which the next records are copied; -1 if that is unknown.
-    pub fn note_source_cleaned(&mut self, to: Offset) {
+    ///
+    /// # Errors
+    /// The records must not be appended.
+    pub fn note_source_cleaned(&mut self, to: Offset) -> Result<(), AppendError> {
         let before = self.cleaning.source_cleaned;
         let cleaned = if self.start == self.end { to.max(Offset::ZERO) } else { before.min(to.max(self.end)) };
+        if cleaned < before && before > self.end {
+            // The records would survive a kill before the next sync.
+            let saved = self.list.revoke(&self.shared, &self.dir, |listed| listed.source_cleaned = cleaned);
+            saved.map_err(|error| self.shared.to_append_error(&error))?;
+        }
         self.cleaning.source_cleaned = cleaned;
         self.sync.list_changed |= cleaned != before;
+        Ok(())
     }
 
     /// No record is left that a record or marker below this offset cancels. In an incomplete copy of a compacted log,

@@ -425,8 +425,9 @@ impl Partition {
             && inner.log.config().compact
             && repair::is_compacted(records, inner.log.end());
         let from = inner.log.end();
-        inner.log.note_source_cleaned(response.cleaned);
-        let mut appended = inner.log.append_as_follower(records, now.wall);
+        // Without records, the log may not have a directory yet.
+        let noted = if records.is_empty() { Ok(()) } else { inner.log.note_source_cleaned(response.cleaned) };
+        let mut appended = noted.and_then(|()| inner.log.append_as_follower(records, now.wall));
         if let Err(storage::AppendError::UnexpectedOffset { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
             && *base >= Offset::ZERO

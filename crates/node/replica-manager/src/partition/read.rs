@@ -614,7 +614,9 @@ impl OpenPartition {
             Some(_) if self.log.config().compact => (self.min_cleaned_offset(), self.log.purged_offset()),
             _ => (Offset::NONE, Offset::NONE),
         };
-        let leader_cleaned = request.follower.and(self.log.cleaned_offset());
+        // The cached offset is too low until the cleaner has looked at the log, which would restart a copy.
+        let cleaned = if request.offset < purged { Some(self.log.first_dirty()) } else { self.log.cleaned_offset() };
+        let leader_cleaned = request.follower.and(cleaned);
         ReadInfo {
             high_watermark,
             last_stable: self.log.last_stable_offset(high_watermark),

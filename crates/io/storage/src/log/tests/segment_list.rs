@@ -242,10 +242,13 @@ fn an_incomplete_copy_stays_as_clean_as_its_least_compacted_source() {
     let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { compact: true, ..small() });
     let mut log = node.open(config);
     for (source, expected) in [(50, 50), (60, 50), (40, 40), (-1, 3)] {
-        log.note_source_cleaned(Offset(source));
+        log.note_source_cleaned(Offset(source)).unwrap();
         append(&mut log, &batch(1)).unwrap();
-        sync(&mut log, SyncScope::Checkpoint);
-        node.stop(log);
+        if source >= 50 {
+            node.stop(log);
+        } else {
+            drop(log);
+        }
         log = open_replicated(&mut node, config);
         assert_eq!(log.clean_to(), Offset(expected));
     }
