@@ -58,8 +58,8 @@ impl Repair {
         }
         // The digest does not change with a batch at offset 0 in epoch 0. Nor does it cover the offsets after the last
         // batch, where an earlier repair may have left a hole.
-        let gaps = self.holes().into_iter().map(|gap| gap.start.max(Offset(1))..gap.end);
-        gaps.filter(|gap| !gap.is_empty() && gap.end <= last_base).try_for_each(|gap| self.add(gap, &[], UNCHANGED))
+        let mut gaps = self.holes().into_iter().filter(|gap| gap.start > Offset::ZERO && gap.end <= last_base);
+        gaps.try_for_each(|gap| self.add(gap, &[], UNCHANGED))
     }
 
     /// Calls `each` for the intact and the added batches, in order. Returns whether all headers are valid.
