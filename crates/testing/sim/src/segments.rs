@@ -67,6 +67,8 @@ pub(crate) struct Replica {
     pub(crate) cleaned_before_restore: i64,
     /// The faults that the segments of the backup had, by file name.
     pub(crate) backup_faults: SortedMap<String, SegmentFaults>,
+    /// The recovery point at the time of that backup, below which those faults are.
+    pub(crate) backup_synced_to: i64,
 }
 
 #[derive(Debug)]

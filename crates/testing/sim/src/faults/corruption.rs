@@ -104,6 +104,8 @@ impl World {
                 let replica = &mut self.replicas[log].hosts[host];
                 let faults = replica.segments.iter().map(|it| (it.file.name.to_string(), replica.faults_of(it)));
                 replica.backup_faults = faults.collect();
+                replica.backup_synced_to =
+                    replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
                 // A backup without its checksums could bring back corruption that nothing reveals.
                 let listed = readable.filter(|files| files.iter().any(|file| &*file.name == segment_lists::LIST));
                 replica.backup = listed.filter(|_| !replica.lacks_checksums());
@@ -283,6 +285,11 @@ impl World {
         let newer = replica.segments.iter().filter(|segment| !replica.backup_faults.contains_key(&*segment.file.name));
         let needs_list = newer.clone().any(|segment| replica.faults_of(segment).needs_list);
         let newer: Vec<_> = newer.map(|segment| segment.file.inode).collect();
+        // Like any other fault, those in the backup have to stay below the recovery point, which may have fallen since.
+        let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        if recovery_point < replica.backup_synced_to && replica.backup_faults.values().any(SegmentFaults::hit_header) {
+            return;
+        }
         // The restored segments are outdated, so nothing verifies their offsets.
         let misplaced = replica.backup_faults.values().any(|faults| faults.needs_list).then_some(0..i64::MAX);
         if !self.may_lose_replica(host, log) || !self.history.ledger.logs[log].keeps_salvage_exact(misplaced, &[]) {

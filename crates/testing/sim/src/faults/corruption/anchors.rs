@@ -36,6 +36,10 @@ impl SegmentFaults {
         self.needs_list && (self.has_lost_index || self.is_outdated)
     }
 
+    pub(super) fn hit_header(&self) -> bool {
+        self.first_in_header.is_some()
+    }
+
     pub(super) fn is_harmed(&self) -> bool {
         self.end > 0 || self.is_outdated
     }
