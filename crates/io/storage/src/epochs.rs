@@ -108,6 +108,11 @@ impl EpochCheck {
         self.epochs.epoch_of(offset)
     }
 
+    /// Whether only the [recorded](Self::recorded) epoch is possible at `offset`.
+    pub(crate) fn is_exact(&self, offset: Offset) -> bool {
+        self.trust.is_exact(offset)
+    }
+
     /// Whether an intact batch at `offset` may have `epoch`.
     #[must_use]
     pub fn allows(&self, offset: Offset, epoch: LeaderEpoch) -> bool {

@@ -371,7 +371,11 @@ impl Log {
         if segment.size == seal.size {
             let digests = segment.digest().zip(seal.digest());
             if digests.is_some_and(|(found, listed)| found != listed) {
-                self.add_replaced(segment);
+                let scrub = self.scrub_of(segment, Cursor { position: 0, next: segment.base })?.verified_to(u64::MAX);
+                match scrub.deleted_batches().filter(|_| scrub.is_clean()) {
+                    Some(hole) => _ = segment.add_hole(&self.shared, &self.dir, hole),
+                    None => self.add_replaced(segment),
+                }
             }
             return Ok(());
         }

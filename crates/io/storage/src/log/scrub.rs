@@ -18,7 +18,7 @@ use crate::{
     names::Kind,
     producer_state::ProducerStates,
     scan::{
-        Flaw,
+        Flaw, Step, Walk,
         chain::{Cursor, Hole, Link},
     },
     segment::{Checksums, Digest, Segment, SegmentView},
@@ -100,6 +100,7 @@ impl Log {
             view: segment.view(Offset::ZERO),
             from,
             until: None,
+            log_start: self.start,
             epochs: self.epoch_check(&(segment.base..segment.next_offset)),
             list: None,
             found: Vec::new(),
@@ -152,6 +153,7 @@ pub struct Scrub {
     from: Cursor,
     /// Where the bytes of a read end.
     until: Option<u64>,
+    log_start: Offset,
     epochs: EpochCheck,
     /// Set if this is the end of the log.
     list: Option<Arc<SegmentList>>,
@@ -291,8 +293,24 @@ impl Scrub {
         (self.from, self.until) = (self.view.start(), None);
         self.verify_batches(u64::MAX);
         if self.is_clean() && digest.is_some() {
-            self.found.push(self.view.unverifiable());
+            self.found.push(self.deleted_batches().unwrap_or_else(|| self.view.unverifiable()));
         }
+    }
+
+    /// The batches below the log start, if all others have verified offsets and epochs. The log has forgotten the
+    /// epochs of these, so only they can explain a wrong digest.
+    pub(super) fn deleted_batches(&self) -> Option<Hole> {
+        let (mut walk, mut deleted) = (Walk::headers(&*self.file, 0, self.view.size), None);
+        while let Step::Batch(found) = walk.step().ok()? {
+            let (header, base) = (found.header, self.view.known.base);
+            if self.epochs.recorded(header.last_offset()).is_none() {
+                let flaw = Flaw::Epoch(header.partition_leader_epoch);
+                deleted = Some(Hole { positions: 0..found.end(), offsets: base..header.next_offset(), flaw });
+            } else if !self.epochs.is_exact(header.last_offset()) {
+                return None;
+            }
+        }
+        deleted.filter(|hole| hole.offsets.end <= self.log_start && !self.view.lacks_anchors())
     }
 
     /// Verifies what belongs to the segment, after its last batch.

@@ -411,6 +411,21 @@ fn a_backup_that_is_copied_over_a_compacted_log_is_not_served() {
 }
 
 #[test]
+fn a_wrong_epoch_below_the_log_start_costs_no_other_batch() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = filled(&disk, false);
+    log.advance_start(Offset(1)).unwrap();
+    let before = content(&node, &mut log);
+    disk.flip_bit(&node.path("00000000000000000000.log"), 15, 1);
+    let mut scrub = log.scrub(None).unwrap().unwrap();
+    scrub.run(u64::MAX);
+    assert!(log.apply_scrub(&scrub));
+    assert_eq!(content(&node, &mut log), before);
+    repair(&mut log, &Vec::new(), &(Offset(0)..Offset(1)), false);
+    assert_eq!((log.damage(), content(&node, &mut log).batches), (Vec::new(), before.batches));
+}
+
+#[test]
 fn the_oldest_segment_is_a_hole_unless_retention_has_removed_it() {
     for (is_earlier_release, marked) in [(false, None), (true, None), (true, Some(0)), (true, Some(1))] {
         let (mut node, log) = filled(&FaultDisk::new(1), false);
