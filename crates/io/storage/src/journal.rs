@@ -505,6 +505,7 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
         };
         for (position, content) in entries {
             if file.size()? >= position {
+                protocol::mark!("recovery.replays-journal");
                 file.write_at(position, &mut [IoSlice::new(content)])?;
             }
         }

@@ -137,6 +137,7 @@ impl State {
         let response = response.and_then(|response| RequestError::check(response.error_code).map(|()| response));
         let result = response.as_ref().map(drop).map_err(|error| *error);
         if let Some(error) = self.slot.record(result, (failures, Operation::AlterPartition), now) {
+            protocol::mark!("replication.isr-change-fails");
             tracing::warn!(
                 target: LOG_TARGET, refused = error.to_string(), partitions = self.sent.len(),
                 "the controller did not apply an ISR change"

@@ -508,6 +508,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
             let loaded = std::mem::take(&mut *self.loaded.lock());
             if !loaded.is_empty() {
                 let partitions = ids(loaded);
+                protocol::mark!("coordinator.loads");
                 tracing::info!(target: STATE, topic = C::TOPIC, partitions, "loaded coordinator partitions");
             }
             return false;
@@ -524,6 +525,7 @@ impl<C: CoordinatorKind> CoordinatorRuntime<C> {
         let operation = Operation::LoadCoordinator(partition.name());
         self.replicas.failures.clear(&operation);
         if is_repairable {
+            protocol::mark!("coordinator.awaits-repair");
             tracing::warn!(
                 target: LOG_TARGET, ?partition,
                 "a partition of {} is loaded once its log has been repaired",

@@ -198,6 +198,7 @@ impl State {
                 Some(open) => {
                     let count = markers.lost(topic, *partition, open);
                     if count > 0 {
+                        protocol::mark!("transaction.restores-lost-markers");
                         tracing::warn!(
                             target: LOG_TARGET, %topic, partition, count,
                             "the new leader was missing transaction markers"
@@ -216,6 +217,7 @@ impl State {
             let response = raw.as_ref().map_err(|error| *error);
             let response = response.and_then(|raw| raw.read::<WriteTxnMarkersRequest<'_>>());
             if let Err(error) = &response {
+                protocol::mark!("transaction.resends-markers");
                 tracing::info!(target: LOG_TARGET, %broker, %error, "resending transaction markers");
             }
             for refused in markers.heard(std::mem::take(missing), response.as_ref().ok(), now) {
@@ -266,6 +268,7 @@ impl State {
             && host.is_loaded(decider.0)
             && !bugs::on("full-disk-ends-no-transaction")
         {
+            protocol::mark!("transaction.defers-completion");
             tracing::info!(
                 target: LOG_TARGET,
                 id = %ending.transactional_id, %error,

@@ -363,6 +363,7 @@ impl QuorumController {
         active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
         let outcome = active.controller.register_controller(&self.registration);
         active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
+        protocol::mark!("controller.activates");
         tracing::info!(target: STATE, epoch = active.epoch.0, "this node is the active controller");
         *self.lock_active() = Some(active);
         self.quorum.wake();
@@ -376,6 +377,7 @@ impl QuorumController {
                  must be running and have free disk space";
             return tracing::warn!(target: STATE, %epoch, "{what}");
         };
+        protocol::mark!("controller.resigns");
         tracing::info!(target: STATE, %epoch, "this node is no longer the active controller");
         active.waiting.into_iter().for_each(|(_, waiting)| waiting(DecisionOutcome::Unknown));
     }
@@ -503,6 +505,7 @@ impl QuorumController {
         }
         let due = active.controller.next_due(&active.sessions, &active.timetable);
         if now.mono >= due.plus_ms(PAUSE_MS) {
+            protocol::mark!("controller.notices-pause");
             tracing::warn!(
                 target: LOG_TARGET,
                 "this process was paused; restarting the session timeout of brokers whose heartbeats it \
@@ -560,6 +563,7 @@ impl QuorumController {
         active.controller.note_refusing(id, refuses);
         match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
             Ok(changes) if refuses => {
+                protocol::mark!("controller.fences-dead-broker");
                 tracing::warn!(
                     target: LOG_TARGET, broker = %id, changes,
                     "a broker process died; moving leadership to other brokers"

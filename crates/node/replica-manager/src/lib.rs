@@ -249,6 +249,7 @@ impl ReplicaManager {
     pub fn steady_now(&self, now: Now) -> Timestamp {
         let (steady, jumped) = self.clock.lock().now(now);
         if let Some(ms) = jumped {
+            protocol::mark!("retention.ignores-clock-jump");
             tracing::warn!(
                 target: LOG_TARGET,
                 seconds = ms / 1000,
@@ -303,6 +304,7 @@ impl ReplicaManager {
                 self.fetchers.forget(partition);
                 self.listener.on_removed(partition);
             }
+            protocol::mark!("dirs.goes-offline");
             tracing::error!(
                 target: LOG_TARGET,
                 dir = dir.name, %reason, partitions = here.len(),

@@ -245,6 +245,7 @@ impl ReplicaManager {
     pub fn report_corruption(&self) {
         for damage in self.dirs.all().flat_map(|dir| dir.log_dir.take_damage()) {
             let Damage { partition, .. } = &damage;
+            protocol::mark!("repair.finds-hole");
             tracing::error!(
                 target: LOG_TARGET, %partition, %damage,
                 "found corrupt records; all other records remain available"

@@ -28,6 +28,7 @@ impl RemoteLogManager {
             added.into_iter().find(|offsets| is_credible && !copies.is_hopeless(offsets.start)).cloned()
         };
         if let Some(offsets) = added {
+            protocol::mark!("tiers.finds-corrupt-segment");
             tracing::warn!(
                 target: LOG_TARGET,
                 %copy, start = %offsets.start, end = %offsets.end,

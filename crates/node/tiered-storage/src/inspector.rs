@@ -274,6 +274,7 @@ impl RemoteLogManager {
                 Ok(())
             }
             Err(error @ StoreError::Lost { .. }) if self.may_upload_again(key) && self.set_missing(&copy, true) => {
+                protocol::mark!("tiers.keeps-local-segment");
                 tracing::warn!(
                     target: LOG_TARGET, %copy, %error,
                     "a remote segment is missing or corrupt, so the local segment is kept"

@@ -146,6 +146,7 @@ impl RemoteLogManager {
             // The next request asks again, and so does the inspector.
             Err(error) => {
                 if stuck.insert(partition.key(), error.to_string()).is_none() {
+                    protocol::mark!("tiers.awaits-aborts");
                     tracing::warn!(
                         target: LOG_TARGET,
                         ?partition, %error,

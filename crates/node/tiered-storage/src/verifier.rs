@@ -87,6 +87,7 @@ impl RemoteLogManager {
                     self.set_missing(&other.copy, true);
                     if other.copy.end <= end && self.is_superseded(&other.copy, view) {
                         store.invalidate(&other.copy)?;
+                        protocol::mark!("tiers.deletes-replaced-segment");
                         tracing::info!(
                             target: LOG_TARGET, segment = %other.copy,
                             "deleted a corrupt remote segment that has been replaced"

@@ -2,6 +2,8 @@
 //! `&& !bugs::on("cleaner-passes-stable-offset")`, and a test calls [`run`] with that name and expects a check to fail.
 //! A misspelt name turns on nothing, so its test fails.
 //!
+//! [`mark!`] is the counterpart for correct code: it tells the simulator that a run has reached a recovery branch.
+//!
 //! Without the feature `bugs`, which only tests and the simulator use, none of this is in the program.
 //!
 //! # Catalog
@@ -136,6 +138,8 @@
 //! | A response uses data of another request (KAFKA-15653, 15764) | A waiting operation owns its request, and threads keep no state |
 //! | Requests of two groups deadlock (KAFKA-6042, 4399) | No thread holds the locks of two coordinators |
 //! | An invalid request leaks its memory (KAFKA-20302) | Each connection owns its buffer, and frees it when it closes |
+
+pub mod marks;
 
 /// Whether this thread has the bug.
 #[cfg(not(feature = "bugs"))]

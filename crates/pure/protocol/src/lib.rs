@@ -16,6 +16,6 @@ pub mod internal_topic;
 pub mod otlp;
 pub mod records;
 
-pub use bug_switches as bugs;
+pub use bug_switches::{self as bugs, mark};
 pub use collections::{sorted, visits};
 pub use wire::*;

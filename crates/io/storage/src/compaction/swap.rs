@@ -181,6 +181,7 @@ pub(crate) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Vec<Offset>, DiskEr
     if cleaned.is_empty() && swaps.is_empty() || bugs::on("swap-not-resumed") {
         return Ok(Vec::new());
     }
+    protocol::mark!("recovery.resumes-swap");
     let undecided = cleaned.iter().map(|(base, _)| *base).min();
     let is_decided = |base: Offset| undecided.is_none_or(|undecided| base < undecided);
     let swap_path = |(base, kind): (Offset, Kind)| suffixed(&kind.path(dir, base), SWAP);

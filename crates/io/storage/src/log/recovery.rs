@@ -465,6 +465,7 @@ impl Log {
                 }
                 let bytes = self.cut_tail(kept, &bases[at..])?;
                 self.end = next;
+                protocol::mark!("recovery.truncates-torn-write");
                 warnings.push(OpenWarning::Cut { path, position, bytes, flaw });
                 break;
             }

@@ -131,6 +131,7 @@ impl SharePartitionManager {
         match result {
             Ok(()) => self.go_on(&led, now),
             Err(error) => {
+                protocol::mark!("share.unloads-partition");
                 tracing::info!(
                     target: LOG_TARGET, ?led, %error,
                     "unloaded a share partition; it will be reloaded on the next fetch"

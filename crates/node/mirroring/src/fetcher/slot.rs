@@ -130,6 +130,7 @@ impl Slot {
         // A first copy misses nothing: it starts wherever the source does.
         if append.restart_at.is_some() && Offset::ZERO < append.expected_end && append.expected_end < local.start {
             traffic.skipped_offsets.add(local.start.0.abs_diff(append.expected_end.0));
+            protocol::mark!("mirror.skips-deleted-records");
             tracing::warn!(
                 target: LOG_TARGET,
                 mirror = self.term.mirror.name, ?partition, from = %append.expected_end, to = %local.start,

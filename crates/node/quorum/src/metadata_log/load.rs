@@ -213,15 +213,18 @@ fn raft_config(dir: &LogDir, config: &ServerConfig) -> Config {
 fn log_start(found: &Inspection, mode: StartMode) {
     let end = found.control.next_offset();
     for (file, reason) in &found.corrupt_snapshots {
+        protocol::mark!("quorum.ignores-corrupt-snapshot");
         tracing::error!(target: LOG_TARGET, file = %file.display(), reason, "ignoring a corrupt metadata snapshot");
     }
     if let Some((file, position)) = found.tail.locate(found.intact.0) {
+        protocol::mark!("quorum.finds-invalid-batch");
         tracing::warn!(
             target: LOG_TARGET, file = %file.display(), position,
             "the metadata log has an incomplete or invalid batch"
         );
     }
     if let Some((_, synced)) = mode.repair_until {
+        protocol::mark!("quorum.finds-lost-records");
         tracing::error!(
             target: LOG_TARGET,
             %end,
@@ -255,6 +258,7 @@ fn log_start(found: &Inspection, mode: StartMode) {
             RecoveryReason::EmptyDisk => "started with an empty disk",
             RecoveryReason::Unfinished => "is still recovering",
         };
+        protocol::mark!("quorum.withholds-vote");
         tracing::info!(
             target: LOG_TARGET,
             "this controller {reason}, so it cannot vote until all other voters have responded"

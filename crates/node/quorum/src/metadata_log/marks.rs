@@ -168,6 +168,7 @@ impl Quorum {
 
     /// Deletes the salvage. If that fails, the next start does it.
     pub(super) fn mark_repaired(&self) {
+        protocol::mark!("quorum.repairs-from-leader");
         tracing::info!(target: LOG_TARGET, "repaired the metadata log");
         self.mark_committed(&mut self.replica.lock());
         if let Err(error) = remove(&*self.disk, &self.dir, files::SALVAGE) {
@@ -177,6 +178,7 @@ impl Quorum {
 
     /// Lets this replica count at its next start, too. If that fails, the next start recovers again.
     pub(super) fn mark_recovered(&self) {
+        protocol::mark!("quorum.votes-again");
         tracing::info!(target: LOG_TARGET, "this controller caught up with the other voters and can now vote");
         if let Err(error) = remove(&*self.disk, &self.dir, files::RECOVERING) {
             tracing::warn!(

@@ -247,6 +247,7 @@ impl Quorum {
     }
 
     fn truncate(&self, exchange: &mut Exchange, to: Offset) -> Result<(), AppendFailed> {
+        protocol::mark!("quorum.truncates");
         tracing::warn!(target: LOG_TARGET, %to, "truncating uncommitted records from the metadata log");
         // First, or a start would take the truncation for a loss.
         let marked = self.replica.lock().marked;
@@ -400,6 +401,7 @@ impl Quorum {
         installed.map_err(|error| AppendFailed::broken(&error))?;
         drop(replica);
         self.mark_synced(exchange, id.end_offset)?;
+        protocol::mark!("quorum.installs-snapshot");
         tracing::info!(
             target: LOG_TARGET, file = %path.display(),
             "replacing the local metadata with the leader's snapshot"

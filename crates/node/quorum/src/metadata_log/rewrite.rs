@@ -168,6 +168,7 @@ impl Quorum {
         }
         self.disk.sync_dir(&self.dir)?;
         self.replica.lock().corruption = None;
+        protocol::mark!("quorum.repairs-from-memory");
         tracing::info!(target: LOG_TARGET, log_start = %mark.end, "repaired the metadata log");
         Ok(())
     }

@@ -90,6 +90,7 @@ impl Quorum {
         }
         self.disk.rename(&part, &path)?;
         self.disk.sync_dir(&self.dir)?;
+        protocol::mark!("quorum.writes-snapshot");
         tracing::info!(target: LOG_TARGET, file = %path.display(), bytes = bytes.len(), "wrote a metadata snapshot");
         Ok(())
     }

@@ -218,6 +218,7 @@ impl Quorum {
             let end = replica.raft.change_voters(now, change, &mut effects)?;
             replica.changing = Some(PendingVoterChange { end, promise });
         }
+        protocol::mark!("quorum.changes-voters");
         tracing::info!(target: LOG_TARGET, what, "changing the voters of the metadata quorum");
         self.follow_effects(&mut exchange, effects, now);
         Ok(pending)

@@ -400,6 +400,7 @@ impl Link {
                 }
                 self.disagreed.remove(&key);
                 if self.clear_failure(key, around) {
+                    protocol::mark!("replication.follower-resumes");
                     tracing::info!(
                         target: LOG_TARGET, partition = %self.name(key), leader = %self.leader,
                         "a follower resumed fetching"

@@ -282,6 +282,7 @@ impl CleanerWorker {
             Ok(()) => {
                 let cleaned = partition.clean_done(job);
                 self.unsaved.extend(partition.dir().map(|dir| (dir.id, dir)));
+                protocol::mark!("compaction.completes");
                 tracing::info!(
                     target: LOG_TARGET,
                     partition = %name, from = cleaned.from.0, to = cleaned.to.0, read = cleaned.bytes_read,

@@ -407,6 +407,7 @@ fn advance(
     replicas.apply_effects(partition, effects);
     match switched {
         Switched::Done(old) => {
+            protocol::mark!("dirs.move-completes");
             tracing::info!(target: LOG_TARGET, ?partition, to = to.name, "moved a partition to another log directory");
             old.into_iter().for_each(|old| replicas.discard_dir(old, partition, now));
             Next::Over
@@ -452,6 +453,7 @@ fn retreat(replicas: &ReplicaManager, mut work: Work, now: Now) -> Next {
         return Next::Go(Some(work), now.mono);
     }
     let Work { partition, to, future, .. } = work;
+    protocol::mark!("dirs.move-is-canceled");
     tracing::info!(target: LOG_TARGET, ?partition, to = to.name, "canceled a move between log directories");
     match future.delete() {
         Ok(dir) => dir.into_iter().for_each(|dir| replicas.discard_dir(dir, &partition, now)),
@@ -490,6 +492,7 @@ fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> 
         // The partition was deleted, or its directory has failed. Wait until that is handled elsewhere.
         CopyError::Source(ReadError::Offline(_)) => Next::Go(Some(work), now.mono.plus_ms(NAP_MS)),
         CopyError::Target(AppendError::Offline(reason)) => {
+            protocol::mark!("dirs.move-loses-target");
             tracing::error!(
                 target: LOG_TARGET, ?partition, to, %reason,
                 "aborted a move because its target log directory failed"

@@ -67,6 +67,7 @@ impl LogOpener {
                 for warning in warnings {
                     match warning {
                         OpenWarning::Damaged(damage) => {
+                            protocol::mark!("repair.finds-hole-at-startup");
                             tracing::error!(
                                 target: LOG_TARGET,
                                 partition = %id, %damage,
@@ -80,6 +81,7 @@ impl LogOpener {
             }
             Err(error) if error.is_full() => {
                 if dir.space.is_too_little() {
+                    protocol::mark!("space.defers-log");
                     tracing::error!(
                         target: LOG_TARGET,
                         partition = %id, %error,
@@ -92,6 +94,7 @@ impl LogOpener {
             }
             Err(error) if error.is_shortage() => {
                 if dir.space.lacks_descriptors() {
+                    protocol::mark!("files.defers-log");
                     tracing::warn!(
                         target: LOG_TARGET, partition = %id, %error,
                         "temporarily unable to open a log; retrying"
@@ -101,6 +104,7 @@ impl LogOpener {
             }
             Err(OpenError::LostEnd(lost)) => {
                 if self.lost_ends.insert(self.key(), lost) {
+                    protocol::mark!("lost-end.stays-offline");
                     tracing::error!(
                         target: LOG_TARGET,
                         partition = %id, end = %lost.end, expected = %lost.expected,
@@ -146,6 +150,7 @@ impl LogOpener {
                     // Keep the files if possible: they may have the last copy of a hole in the leader's log.
                     let may_miss_tombstones = !self.lost_ends.leader_reports_purged(self.key());
                     let aside = dir.log_dir.accept_lost_end(id, lost, may_miss_tombstones, self.unique)?;
+                    protocol::mark!("lost-end.follows");
                     tracing::warn!(
                         target: LOG_TARGET,
                         partition = %id, end = %lost.end, expected = %lost.expected,
@@ -159,6 +164,7 @@ impl LogOpener {
                         true => dir.log_dir.start_empty(id, self.unique)?,
                         false => dir.log_dir.accept_lost_end(id, lost, false, self.unique)?,
                     };
+                    protocol::mark!("lost-end.leads");
                     tracing::error!(
                         target: LOG_TARGET,
                         partition = %id, end = %lost.end, expected = %lost.expected,

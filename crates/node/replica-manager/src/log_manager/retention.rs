@@ -124,6 +124,7 @@ impl ReplicaManager {
         let deadline = partition.retention_deadline();
         work.retention.lock().set(partition.key(), deadline);
         if let Some(retired) = retired {
+            protocol::mark!("retention.deletes-segments");
             tracing::info!(
                 target: LOG_TARGET,
                 partition = %format_args!("{}-{}", partition.topic(), partition.index()),

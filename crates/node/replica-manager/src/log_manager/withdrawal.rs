@@ -65,6 +65,7 @@ impl ReplicaManager {
             if !has_room && known.leader.is_some() {
                 return true;
             }
+            protocol::mark!("replication.replica-returns");
             tracing::info!(
                 target: LOG_TARGET, ?partition,
                 "a replica that had withdrawn from its partition is back online"
@@ -79,6 +80,7 @@ impl ReplicaManager {
             let may = |directories: &[Uuid]| !directories.is_empty() && !directories.contains(&directory::LOST);
             // Without a leader, this replica may have the longest log, and the controller has to wait for it.
             if known(partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
+                protocol::mark!("replication.replica-withdraws");
                 tracing::warn!(
                     target: LOG_TARGET, ?partition,
                     "{why}: the partition continues without this broker's replica"

@@ -378,6 +378,7 @@ impl Partition {
             return Err(error.to_string());
         }
         let end = inner.log.end();
+        protocol::mark!("tiers.follower-skips-remote-records");
         tracing::info!(
             target: LOG_TARGET,
             partition = ?self, %start, %end,
@@ -524,6 +525,7 @@ impl Partition {
             }
             Next::BackOff => return (FetchOutcome::BackOff(PauseReason::Leader(error)), PartitionEffects::default()),
             Next::Truncate(to) if inner.may_truncate_committed(to) => {
+                protocol::mark!("mirror.follower-truncates");
                 tracing::info!(
                     target: LOG_TARGET, partition = ?self, from = %to, to = %end,
                     "truncating a mirror topic like its leader"
@@ -532,6 +534,7 @@ impl Partition {
             }
             Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {
                 lost = committed.0.abs_diff(to.0);
+                protocol::mark!("replication.truncates-committed");
                 tracing::error!(
                     target: LOG_TARGET,
                     partition = ?self,
@@ -544,6 +547,7 @@ impl Partition {
             }),
             Next::Truncate(to) => {
                 if to < end {
+                    protocol::mark!("replication.truncates-divergence");
                     tracing::info!(
                         target: LOG_TARGET,
                         partition = ?self,
@@ -556,6 +560,7 @@ impl Partition {
             }
             Next::StartAt(at) => {
                 let why = if at < end { "this log is empty" } else { "the leader already deleted the next records" };
+                protocol::mark!("replication.restarts-log");
                 tracing::info!(
                     target: LOG_TARGET,
                     partition = ?self,
@@ -566,6 +571,7 @@ impl Partition {
                 inner.log.truncate_fully(at, now.wall)
             }
             Next::CopyAgain(at) => {
+                protocol::mark!("compaction.follower-copies-again");
                 tracing::warn!(
                     target: LOG_TARGET,
                     partition = ?self, %end,

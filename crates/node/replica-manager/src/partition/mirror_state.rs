@@ -211,6 +211,7 @@ impl Partition {
             self.on_append_error(inner, error.into());
             return PartitionEffects::default();
         }
+        protocol::mark!("mirror.truncates");
         tracing::warn!(
             target: LOG_TARGET, partition = ?self, from = %inner.log.end(), to = %end,
             "truncated a mirror topic on request"
@@ -230,6 +231,7 @@ impl Partition {
         if inner.mirroring.as_ref().is_some_and(|it| it.reset_end != Some(inner.log.end())) {
             for (start, producer) in inner.log.producers().open_transactions().collect::<Vec<_>>() {
                 inner.abort(producer, now.wall)?;
+                protocol::mark!("mirror.aborts-transaction");
                 tracing::warn!(
                     target: LOG_TARGET, partition = ?self, %producer, %start,
                     "aborted a transaction because its mirror stops"

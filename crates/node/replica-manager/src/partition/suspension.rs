@@ -18,6 +18,7 @@ impl Partition {
         }
         self.is_open.store(false, Ordering::Release);
         self.dir().inspect(|dir| _ = dir.space.is_too_little());
+        protocol::mark!("space.suspends-log");
         tracing::error!(
             target: LOG_TARGET,
             partition = ?self,

@@ -133,6 +133,7 @@ impl Partition {
         let open = inner.log.open_in_copies().map(|(start, producer_id, _)| (start, producer_id));
         let aborted = open.collect::<Vec<_>>().into_iter().try_for_each(|(start, producer)| {
             inner.abort(producer, now.wall).map(|()| {
+                protocol::mark!("tiers.aborts-lost-transaction");
                 tracing::warn!(
                     target: LOG_TARGET,
                     partition = ?self, %producer, %start,

@@ -173,6 +173,7 @@ impl Task {
         match partition.with_log(|log| log.restore_files(cx.now.wall)) {
             Ok(0) => {}
             Ok(segments) => {
+                protocol::mark!("repair.restores-deleted-files");
                 tracing::error!(
                     target: LOG_TARGET, ?partition, segments,
                     "files of an open log were deleted; restoring them"
@@ -242,6 +243,7 @@ impl Task {
                 let result = job.run();
                 let files = partition.with_log(|log| log.reindexed(job, result))?;
                 if files > 0 {
+                    protocol::mark!("repair.rebuilds-indexes");
                     tracing::warn!(target: LOG_TARGET, ?partition, files, "rebuilt corrupt or missing index files");
                     cx.replicas.repairs.indexes.add(files as u64);
                 }
@@ -376,6 +378,7 @@ impl Task {
         }
         if let Some((source, log_start)) = search.trimmed().filter(|_| self.sources.fenced.is_empty()) {
             if let Some(effects) = self.partition.accept_trim(log_start) {
+                protocol::mark!("repair.advances-log-start");
                 tracing::warn!(
                     target: LOG_TARGET,
                     partition = ?self.partition, %source, %log_start,
@@ -427,12 +430,14 @@ impl Task {
 
         for offsets in repair.given_up() {
             repairs.discarded_offsets.add(offsets.end.0.abs_diff(offsets.start.0));
+            protocol::mark!("repair.discards");
             tracing::warn!(
                 target: LOG_TARGET, ?partition, from = %offsets.start, to = %offsets.end,
                 "discarded lost offsets as requested"
             );
         }
         for (producer, first_offset) in repair.presumed_aborted() {
+            protocol::mark!("repair.aborts-transaction");
             tracing::error!(
                 target: LOG_TARGET,
                 ?partition, %producer, %first_offset,
@@ -444,6 +449,7 @@ impl Task {
         if repair.added_bytes() > 0 || repair.given_up().is_empty() {
             repairs.segments.add(1);
             repairs.bytes.add(repair.added_bytes());
+            protocol::mark!("repair.replaces-segment");
             tracing::info!(
                 target: LOG_TARGET,
                 ?partition, %segment, fetched_bytes = repair.added_bytes(), holes_left = remaining.len(),
@@ -526,6 +532,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
              `milena topic discard-lost`"
         ),
         RepairState::Waiting { brokers, remote_store } => {
+            protocol::mark!("repair.waits-for-source");
             let brokers = server_common::logging::join_bounded(brokers.iter().map(ToString::to_string));
             tracing::warn!(
                 target: LOG_TARGET, ?partition, offsets, brokers, remote_store,
@@ -533,6 +540,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
             );
         }
         RepairState::NeedsSpace => {
+            protocol::mark!("repair.waits-for-space");
             tracing::warn!(target: LOG_TARGET, ?partition, "a repair is waiting for free disk space")
         }
         RepairState::Repairing | RepairState::Unknown => {}
