@@ -4,14 +4,16 @@
 use std::sync::Arc;
 
 use metadata::Image;
+use protocol::types::Uuid;
 
 use crate::{
-    host::{Host, Look},
-    settings::Options,
+    host::Look,
+    outcome::{Check, Checked, Violation},
+    world::World,
 };
 
 mod agreement;
-mod backlog;
+pub(crate) mod backlog;
 mod coordinators;
 mod health;
 mod intact;
@@ -22,7 +24,6 @@ mod replicas;
 mod restarted;
 mod tiers;
 
-pub(crate) use backlog::BACKLOG;
 pub(crate) use health::HealthChecks;
 pub(crate) use restarted::look;
 
@@ -36,35 +37,41 @@ pub(crate) struct Checks {
     tiers: tiers::Tiers,
 }
 
-impl Checks {
-    /// Looks at all nodes that run and may have changed.
-    ///
-    /// # Errors
-    /// Something is true that must not be.
-    pub(crate) fn after_event(&mut self, hosts: &mut [Host], options: &Options) -> Result<(), String> {
-        // That check has to follow every event, which it does not with mirrors.
-        let checks_quorum = hosts.len() > 1 && !options.mirrors;
-        for (i, host) in hosts.iter_mut().enumerate() {
+impl World {
+    /// The checks that follow every event.
+    pub(crate) fn check_nodes(&mut self) -> Result<(), Violation> {
+        let (is_cluster, corrupted) = (self.is_cluster(), self.corrupted_topics());
+        for (i, host) in self.hosts.iter_mut().enumerate() {
             if !host.has_changed_since(Look::Checks) {
                 continue;
             }
             let Some(node) = host.node.as_ref().filter(|_| host.is_dead().is_none()) else { continue };
             if let Some(trouble) = node.trouble() {
-                return Err(format!("the node on host {i} cannot go on: {trouble}"));
+                return Err(Check::Node.fails(format_args!("the node on host {i} cannot go on: {trouble}")));
             }
-            if options.corruption.is_some() {
-                // The checks below read the logs through the node, which would show it the corruption.
-                continue;
-            }
-            self.partitions.check(i, node, host.a_disk_failed)?;
-            self.coordinators.check(i, node, host.a_disk_failed)?;
-            if checks_quorum {
-                self.quorum.check(i, node)?;
+            self.checks.partitions.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Partitions)?;
+            self.checks.coordinators.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Coordinators)?;
+            if is_cluster {
+                self.checks.quorum.check(i, node).or_fail(Check::Quorum)?;
             }
         }
-        Ok(())
+        self.run_health_checks().or_fail(Check::Health)?;
+        self.check_intact_copies().or_fail(Check::IntactCopies)?;
+        if let Some(image) = self.checks.newest_image() {
+            self.history.note_late_deletions(|name| image.topics.by_name(name).is_some());
+        }
+        self.check_copies(&corrupted).or_fail(Check::RemoteCopies)?;
+        self.check_in_sync().or_fail(Check::Replication)
     }
 
+    /// Only the ledger checks these topics. Reading them through a node would show it the corruption.
+    fn corrupted_topics(&self) -> Vec<Uuid> {
+        let logs = (0..self.replicas.len()).filter(|log| self.replicas[*log].was_corrupted());
+        logs.map(|log| self.topic_of(log).id).collect()
+    }
+}
+
+impl Checks {
     /// The newest metadata that any node has acted on.
     pub(crate) fn newest_image(&self) -> Option<&Arc<Image>> {
         self.quorum.newest()

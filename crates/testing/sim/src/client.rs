@@ -60,6 +60,11 @@ impl Cx<'_> {
         self.outputs.push(Output::Wake { after_us });
     }
 
+    /// The longest pause of a consumer. After the faults it catches up quickly, because the run waits for it.
+    pub(crate) fn consumer_pace_us(&self, pace_us: u64, has_progressed: bool) -> u64 {
+        if self.is_ending && has_progressed { pace_us.min(2_000) } else { pace_us }
+    }
+
     /// Writes a line to the trace.
     pub(crate) fn note(&mut self, line: std::fmt::Arguments<'_>) {
         self.trace.line(self.at_ns, line);

@@ -1,5 +1,5 @@
 //! The clients of a run: producers (idempotent, careless and transactional), readers, group members, copiers that
-//! consume and produce in transactions, an administrator, and a guest with its guard. Runs with corruption
+//! consume and produce in transactions, an administrator, and a guest with its guard. Topics in the ledger
 //! add a writer of keys, a verifier and an operator.
 
 pub(crate) mod admin;

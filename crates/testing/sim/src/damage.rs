@@ -17,10 +17,14 @@ use fastrand::Rng;
 use protocol::{sorted::SortedMap, types::Uuid};
 use storage::disk::{Disk, FaultDisk, read_file, write_file};
 
-use crate::{checks::look, history::Seen, host::Host, settings::Options, world::World};
-
-/// For how many events the node lives.
-const STEPS: u64 = 800;
+use crate::{
+    checks::look,
+    history::Seen,
+    host::Host,
+    outcome::Violation,
+    plan::{Constraints, Feature, Plan},
+    world::World,
+};
 
 /// By kind of file: how often it was damaged, and what a node said that refused to start with it.
 #[derive(Debug, Default)]
@@ -47,11 +51,7 @@ type Content = SortedMap<(Uuid, usize), Result<Seen, String>>;
 /// # Errors
 /// Something was lost or altered, or the node panicked.
 pub fn damage(seed: u64, times: u64, harmed: &mut Harmed) -> Result<(), String> {
-    let mut world = World::new(seed, Options { steps: STEPS, power_cuts: false, ..Options::default() });
-    world.set_up()?;
-    while world.steps < STEPS {
-        world.step()?;
-    }
+    let mut world = live(seed).map_err(|violation| violation.to_string())?;
     let now = world.time_ns;
     let host = &mut world.hosts[0];
     host.stop(now).map_err(|error| error.to_string())?;
@@ -80,6 +80,20 @@ pub fn damage(seed: u64, times: u64, harmed: &mut Harmed) -> Result<(), String> 
         }
     }
     Ok(())
+}
+
+/// A node with several kinds of topics, after a while without faults.
+fn live(seed: u64) -> Result<World, Violation> {
+    use Feature::*;
+    let with = vec![Producers, Groups, Transactions, Admin];
+    let without = vec![Tiers, Corruption, Retention, OpenFiles];
+    let constraints = Constraints { hosts: Some(1), with, without, duration_percent: Some(30), ..Default::default() };
+    let (mut plan, _) = Plan::generate(seed, &constraints).expect("these features go together");
+    plan.cluster.faults.clear();
+    let mut world = World::new(&plan, &plan.cluster, "", false)?;
+    world.set_up()?;
+    world.run_faults()?;
+    Ok(world)
 }
 
 /// What a node of `host` has that starts on `disk`.

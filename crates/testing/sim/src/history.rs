@@ -27,7 +27,10 @@ use protocol::{
     types::{ProducerId, Uuid},
 };
 
-use crate::clients::guest::Admission;
+use crate::{
+    clients::guest::Admission,
+    outcome::{Check, Violation},
+};
 
 mod copies;
 mod facts;
@@ -63,10 +66,13 @@ pub(crate) struct Topic {
     pub(crate) id: Uuid,
     /// Whether acks=all waits for the disk.
     pub(crate) is_power_loss: bool,
-    /// `min.insync.replicas`, if the topic has several replicas.
-    pub(crate) min_isr: Option<usize>,
-    /// Whether to skip the checks of its records: the topic may be deleted, or transactions write to it.
-    pub(crate) is_going: bool,
+    /// Whether it has several replicas.
+    pub(crate) is_replicated: bool,
+    /// Whether its records have to survive the loss of a rack, whichever replicas were in sync.
+    pub(crate) survives_rack_loss: bool,
+    /// Whether to skip the checks that read its logs through the nodes. It may be deleted, is in the ledger, or has
+    /// records that belong to no [`Lane`].
+    pub(crate) skips_record_checks: bool,
     /// What is known about each partition.
     pub(crate) partitions: Vec<PartitionLog>,
 }
@@ -81,7 +87,7 @@ pub(crate) struct History {
     pub(crate) transactions: Transactions,
     /// The copies that other transactions made of their records.
     pub(crate) copies: Copies,
-    /// All committed records, in runs with corruption.
+    /// All committed records of some topics.
     pub(crate) ledger: Ledger,
     /// Whether the guest may write.
     pub(crate) admission: Admission,
@@ -90,7 +96,7 @@ pub(crate) struct History {
     /// By group, topic and partition: the lowest allowed offset, and all offsets that clients tried to commit.
     committed: SortedMap<(String, usize, usize), Committed>,
     producer_ids: SortedSet<ProducerId>,
-    violation: Option<String>,
+    violation: Option<Violation>,
     /// Whether there are several nodes. Then leaders change, and nodes learn about changes at different times.
     pub(crate) is_cluster: bool,
     /// Topics are tiered: a log without records waits until the remote log metadata are read.
@@ -109,8 +115,6 @@ pub(crate) struct History {
     pub(crate) the_store_failed: bool,
     /// Whether the cluster was restored from that store, so that leader epochs may have gone back.
     pub(crate) is_restored: bool,
-    /// Whether committed records have to survive even the loss of disks.
-    pub(crate) has_racks: bool,
     /// The number of acknowledged records.
     pub(crate) acknowledged: u64,
 }
@@ -160,15 +164,23 @@ pub(crate) fn value_of(bytes: &[u8]) -> Option<u64> {
 }
 
 impl History {
-    /// Notes that a rule was broken. Only the first violation is kept.
+    /// Notes that a client got a response that it must not get.
     pub(crate) fn violated(&mut self, what: String) {
-        self.violation.get_or_insert(what);
+        self.fail(Check::Responses, what);
     }
 
-    /// The first violation of a rule.
-    #[must_use]
-    pub(crate) fn violation(&self) -> Option<&str> {
-        self.violation.as_deref()
+    /// Notes that a check has failed. Only the first failure is kept.
+    pub(crate) fn fail(&mut self, check: Check, message: String) {
+        self.violation.get_or_insert(Violation { check, message });
+    }
+
+    pub(crate) fn verdict(&self) -> Result<(), Violation> {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
+
+    /// The index of the last topic with this name.
+    pub(crate) fn topic_named(&self, name: &str) -> Option<usize> {
+        self.topics.iter().rposition(|topic| topic.name == name)
     }
 
     /// Whether a client may get this error, and should look up the leader and try again. A restart begins a new leader
@@ -198,15 +210,16 @@ impl History {
     /// Adds a topic. Returns its index.
     pub(crate) fn add_topic(&mut self, name: &str, id: Uuid, partitions: usize, is_power_loss: bool) -> usize {
         if self.topics.iter().any(|topic| topic.id == id) {
-            self.violated(format!("topic id {id} was given twice, now to {name}"));
+            self.fail(Check::Metadata, format!("topic id {id} was given twice, now to {name}"));
         }
         let partitions = (0..partitions).map(|_| PartitionLog::default()).collect();
         self.topics.push(Topic {
             name: name.to_owned(),
             id,
             is_power_loss,
-            min_isr: None,
-            is_going: false,
+            is_replicated: false,
+            survives_rack_loss: false,
+            skips_record_checks: false,
             partitions,
         });
         self.topics.len() - 1
@@ -221,7 +234,10 @@ impl History {
                 return true;
             }
             *fact = TopicFact::Absent;
-            self.topics.iter_mut().filter(|topic| topic.name == *name).for_each(|topic| topic.is_going = true);
+            self.topics
+                .iter_mut()
+                .filter(|topic| topic.name == *name)
+                .for_each(|topic| topic.skips_record_checks = true);
             false
         });
     }
@@ -242,7 +258,7 @@ impl History {
     /// Notes a producer id that a node has given out.
     pub(crate) fn producer_id_given(&mut self, id: ProducerId) {
         if !self.producer_ids.insert(id) {
-            self.violated(format!("producer id {id} was given out twice"));
+            self.fail(Check::Metadata, format!("producer id {id} was given out twice"));
         }
     }
 
@@ -250,7 +266,7 @@ impl History {
     pub(crate) fn acked(&mut self, lane: usize, first: u32, count: u32, base_offset: i64, all: bool) {
         let Lane { topic, partition, .. } = self.lanes[lane];
         self.acknowledged += u64::from(count);
-        if !all && self.topics[topic].min_isr.is_some() {
+        if !all && self.topics[topic].is_replicated {
             // Only the leader is sure to have it, and the next leader may not.
             return;
         }
@@ -267,7 +283,10 @@ impl History {
     pub(crate) fn was_read(&mut self, topic: usize, partition: usize, offset: i64, value: &[u8]) {
         let Some(id) = value_of(value) else {
             let name = &self.topics[topic].name;
-            self.violated(format!("{name}-{partition}: the record read at offset {offset} is none that anybody sent"));
+            self.fail(
+                Check::Records,
+                format!("{name}-{partition}: the record read at offset {offset} is none that anybody sent"),
+            );
             return;
         };
         let kept = if self.topics[topic].is_power_loss { Kept::Disk } else { Kept::Memory };
@@ -285,13 +304,16 @@ impl History {
         let known = self.lanes.get(lane).filter(|lane| counter < lane.sent);
         let Some(known) = known.filter(|lane| (lane.topic, lane.partition) == (topic, partition)) else {
             let name = &self.topics[topic].name;
-            self.violated(format!("{name}-{partition}: value {value:#x} {how} at {offset} was never sent there"));
+            self.fail(
+                Check::Records,
+                format!("{name}-{partition}: value {value:#x} {how} at {offset} was never sent there"),
+            );
             return;
         };
         let (is_ordered, topic) = (known.is_ordered, &mut self.topics[topic]);
         if let Err(problem) = topic.partitions[partition].learn(offset, value, kept, is_ordered) {
             let message = format!("{}-{partition}: {how} at offset {offset}: {problem}", topic.name);
-            self.violated(message);
+            self.fail(Check::Records, message);
         }
     }
 
@@ -300,7 +322,7 @@ impl History {
         let Topic { name, is_power_loss, .. } = &self.topics[topic];
         let (name, is_power_loss) = (name.clone(), *is_power_loss);
         if let Err(problem) = self.topics[topic].partitions[partition].compare(seen, power, is_power_loss) {
-            self.violated(format!("{name}-{partition}: {problem}"));
+            self.fail(Check::Durability, format!("{name}-{partition}: {problem}"));
         }
         for &(offset, value) in &seen.records {
             let committed = is_power_loss && offset < seen.high_watermark;
@@ -313,17 +335,20 @@ impl History {
     /// other hosts.
     pub(crate) fn succeed(&mut self, topic: usize, partition: usize, host: usize, seen: &Seen, elsewhere: &Records) {
         let known = &self.topics[topic];
-        if self.has_racks
+        if known.survives_rack_loss
             && let Ok([(offset, value), ..]) = known.partitions[partition].missing(seen).as_deref()
         {
             let name = &known.name;
-            return self.violated(format!("{name}-{partition}: host {host} leads without {value:#x} at {offset}"));
+            return self.fail(
+                Check::Durability,
+                format!("{name}-{partition}: host {host} leads without {value:#x} at {offset}"),
+            );
         }
         let known = &mut self.topics[topic];
         let is_power_loss = known.is_power_loss;
         if let Err(problem) = known.partitions[partition].succeed(host, seen, is_power_loss, elsewhere) {
             let message = format!("{}-{partition}: {problem}", known.name);
-            self.violated(message);
+            self.fail(Check::Durability, message);
         }
     }
 
@@ -377,7 +402,10 @@ impl History {
         known.floor = known.floor.max(offset);
         if let Some(problem) = problem {
             let name = &self.topics[topic].name;
-            self.violated(format!("group {group}, {name}-{partition}: {offset:?} after {floor:?}: {problem}"));
+            self.fail(
+                Check::Offsets,
+                format!("group {group}, {name}-{partition}: {offset:?} after {floor:?}: {problem}"),
+            );
         }
     }
 

@@ -12,13 +12,18 @@ use broker::{
 };
 use fastrand::Rng;
 use metadata::config::ServerConfig;
-use protocol::types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid};
+use protocol::{
+    bugs::marks,
+    types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid},
+};
 use storage::disk::{Disk, FaultDisk, MountedDisk};
 
 use crate::{
     checks::HealthChecks,
     faults::Backup,
-    settings::{ARCHIVE, Options, node_config, pick},
+    plan::{Cluster, Death},
+    random::Streams,
+    settings::{ARCHIVE, node_config},
     store::Store,
 };
 
@@ -35,17 +40,6 @@ pub(crate) fn true_time(time_ns: u64) -> Now {
 /// On which host a node is.
 pub(crate) fn host_of(node: BrokerId) -> usize {
     node.0 as usize - 1
-}
-
-/// How a node ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Death {
-    /// As an operator stops it.
-    Stop,
-    /// What the operating system has it keeps.
-    Kill,
-    /// What is not synced may be gone.
-    PowerCut,
 }
 
 /// When a worker is to be called.
@@ -71,6 +65,7 @@ struct Hand {
     index: usize,
     worker: Box<dyn Worker>,
     call: Call,
+    rng: Rng,
 }
 
 /// Who looks at a node after an event.
@@ -98,13 +93,19 @@ pub(crate) struct Host {
     /// The remote store, if it is not on the same disk, and the number of this host there.
     pub(crate) store: Option<(Store, usize)>,
     pub(crate) config: ServerConfig,
-    /// `internal.segment.bytes` of the topics that stay.
-    pub(crate) segment_bytes: &'static str,
     pub(crate) node: Option<Arc<Node>>,
     /// How often its node has ended.
     pub(crate) life: u64,
     /// How its node dies once the disk has stopped, and after how many changes of it that is.
     pub(crate) dying: Option<(Death, u64)>,
+    /// How long it stays down after its next death, if a fault has said so.
+    pub(crate) downtime_ns: Option<u64>,
+    /// Whether its node is about to start, and the faults that wait for that are being injected.
+    pub(crate) is_starting: bool,
+    /// How its node dies during its next start, and after how many writes.
+    pub(crate) crash_during_start: Option<(Death, u64)>,
+    /// The marks that its node has reached during the current event.
+    pub(crate) marks: Vec<&'static str>,
     /// The worst death since its logs were last compared.
     pub(crate) worst: Death,
     /// Whether its disk was replaced since its logs were last compared.
@@ -132,8 +133,11 @@ pub(crate) struct Host {
     pub(crate) voters: Vec<(BrokerId, Uuid)>,
     /// What its disk had at some time.
     pub(crate) backup: Option<Backup>,
-    /// How its clocks and its disk differ from good ones.
-    pub(crate) quirks: Quirks,
+    /// How far its wall clock is ahead.
+    pub(crate) clock_offset_ms: i64,
+    clock_drift_ppm: i64,
+    /// So many times longer than elsewhere a worker waits for its thread.
+    slowness: u64,
     /// Where its metadata log began when its node started.
     pub(crate) log_began_at: Offset,
     /// How often its node may have done something.
@@ -146,30 +150,8 @@ pub(crate) struct Host {
     pub(crate) health_checks: HealthChecks,
     /// Whether the node was up, and its metadata, when it was asked how many there should be.
     asked_at: Option<(bool, Offset)>,
-    rng: Rng,
-}
-
-/// What is peculiar to a machine of a cluster.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Quirks {
-    /// In a million seconds its clock goes on by so many more.
-    pub(crate) drift: i64,
-    /// So much its wall clock is ahead.
-    pub(crate) ahead_ms: i64,
-    /// So many times longer than elsewhere a worker takes to come.
-    pub(crate) slowness: u64,
-}
-
-impl Quirks {
-    const NONE: Self = Self { drift: 0, ahead_ms: 0, slowness: 1 };
-
-    pub(crate) fn draw(rng: &mut Rng) -> Self {
-        Self {
-            drift: pick(rng, &[0, 0, 200, -200, 50_000, -50_000]),
-            ahead_ms: pick(rng, &[0, 0, 30, -700, 3_600_000]),
-            slowness: pick(rng, &[1, 1, 1, 10]),
-        }
-    }
+    streams: Streams,
+    pub(crate) rng: Rng,
 }
 
 impl fmt::Debug for Host {
@@ -180,21 +162,24 @@ impl fmt::Debug for Host {
 
 impl Host {
     /// A machine with an empty disk, and the settings of the node that will run there.
-    pub(crate) fn new(index: usize, options: &Options, settings: &mut Rng, disk: u64, rng: Rng) -> Self {
-        let (config, segment_bytes) = node_config(index, options, settings);
-        Self {
-            disk: FaultDisk::new(disk),
+    pub(crate) fn new(index: usize, plan: &Cluster, streams: Streams) -> Result<Self, String> {
+        let (planned, streams) = (&plan.nodes[index], streams.within(format_args!("host {index}")));
+        Ok(Self {
+            disk: FaultDisk::new(streams.stream("disk").u64(..)),
             store: None,
-            config,
-            segment_bytes,
+            config: node_config(index, plan)?,
             node: None,
             life: 0,
             dying: None,
+            downtime_ns: None,
+            is_starting: false,
+            crash_during_start: None,
+            marks: Vec::new(),
             worst: Death::Stop,
             has_other_disk: false,
             has_corrupt_metadata: false,
             a_disk_failed: false,
-            open_files_max: Self::draw_open_files_max(options, settings),
+            open_files_max: planned.open_files_max.unwrap_or(usize::MAX),
             is_full: false,
             is_off: false,
             is_paused: false,
@@ -203,7 +188,9 @@ impl Host {
             to_compare: Vec::new(),
             voters: Vec::new(),
             backup: None,
-            quirks: Quirks::NONE,
+            clock_offset_ms: planned.clock_offset_ms,
+            clock_drift_ppm: planned.clock_drift_ppm,
+            slowness: if planned.slow { 10 } else { 1 },
             log_began_at: Offset::ZERO,
             acts: 0,
             looked: [0; 7],
@@ -211,14 +198,9 @@ impl Host {
             hands: Vec::new(),
             health_checks: HealthChecks::default(),
             asked_at: None,
-            rng,
-        }
-    }
-
-    /// Has its controller find the quorum and join it, instead of being one of the configured voters.
-    pub(crate) fn join_quorum(&mut self) {
-        let voters = std::mem::take(&mut self.config.quorum_voters);
-        self.config.quorum_bootstrap_servers = voters.into_iter().map(|voter| voter.address).collect();
+            streams,
+            rng: streams.stream("life"),
+        })
     }
 
     /// Something was done with its node. Between two such moments it cannot change, so nobody need look at it.
@@ -244,15 +226,15 @@ impl Host {
     /// What its clocks say.
     pub(crate) fn now(&self, time_ns: u64) -> Now {
         let (age, wall) = (time_ns - self.born_ns, true_time(time_ns).wall);
-        let gained = i128::from(age) * i128::from(self.quirks.drift) / MILLION;
-        Now { mono: Monotonic((i128::from(age) + gained) as u64), wall: Timestamp(wall.0 + self.quirks.ahead_ms) }
+        let gained = age as i64 * self.clock_drift_ppm / MILLION as i64;
+        Now { mono: Monotonic(age.saturating_add_signed(gained)), wall: Timestamp(wall.0 + self.clock_offset_ms) }
     }
 
     /// When its node's clock says so.
     pub(crate) fn time_ns(&self, at: Monotonic) -> u64 {
         // Rather a little late than too early.
-        let late = u64::from(self.quirks.drift != 0) * 2;
-        let age = i128::from(at.0) * MILLION / (MILLION + i128::from(self.quirks.drift));
+        let late = u64::from(self.clock_drift_ppm != 0) * 2;
+        let age = i128::from(at.0) * MILLION / (MILLION + i128::from(self.clock_drift_ppm));
         self.born_ns.saturating_add(u64::try_from(age).unwrap_or(u64::MAX)).saturating_add(late)
     }
 
@@ -282,7 +264,8 @@ impl Host {
         // The disk may be a new one.
         self.disk.set_open_files_max(self.open_files_max);
         let (disk, seed) = (self.all_disks(), self.rng.u64(..));
-        let node = Node::open(self.config.clone(), disk, seed, self.now(time_ns));
+        let (config, now) = (self.config.clone(), self.now(time_ns));
+        let node = collect_marks(&mut self.marks, || Node::open(config, disk, seed, now));
         let node = node.map_err(|error| format!("the node does not start: {error}"))?;
         self.log_began_at = node.quorum.status().log_start;
         self.node = Some(Arc::new(node));
@@ -323,10 +306,12 @@ impl Host {
     pub(crate) fn work(&mut self, hand: usize, time_ns: u64) -> Option<(&'static str, usize, Step)> {
         let (now, node) = (self.now(time_ns), self.node.clone()?);
         self.acts();
-        let Hand { kind, index, worker, call } = self.hands.get_mut(hand)?;
-        let step = worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
-            pace.record(bytes, bytes_per_second, now.mono);
-            true
+        let Hand { kind, index, worker, call, .. } = self.hands.get_mut(hand)?;
+        let step = collect_marks(&mut self.marks, || {
+            worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
+                pace.record(bytes, bytes_per_second, now.mono);
+                true
+            })
         });
         *call = match step {
             Step::Again => Call::Soon,
@@ -353,6 +338,7 @@ impl Host {
                     index,
                     worker: (work.new)(index),
                     call: Call::Soon,
+                    rng: self.streams.stream(format_args!("{}-{index} in life {}", work.name, self.life)),
                 }));
             }
         }
@@ -365,13 +351,13 @@ impl Host {
             }
         }
         let mut calls = Vec::new();
-        let late_us_max = late_us_max * self.quirks.slowness;
+        let late_us_max = late_us_max * self.slowness;
         for i in 0..self.hands.len() {
             let (at_ns, is_early) = match self.hands[i].call {
-                Call::Soon => (time_ns + self.rng.u64(..=late_us_max) * 1000, false),
+                Call::Soon => (time_ns + self.hands[i].rng.u64(..=late_us_max) * 1000, false),
                 Call::At(at) => {
                     let at_ns = self.time_ns(at).max(time_ns);
-                    (at_ns.saturating_add(self.rng.u64(..1_000_000)), true)
+                    (at_ns.saturating_add(self.hands[i].rng.u64(..1_000_000)), true)
                 }
                 Call::OnceRung | Call::Planned { .. } | Call::Never => continue,
             };
@@ -391,4 +377,13 @@ impl Hand {
     fn is_asleep(&self) -> bool {
         matches!(self.call, Call::At(_) | Call::OnceRung | Call::Planned { is_early: true, .. })
     }
+}
+
+/// Runs code of a node, and adds the marks that it reaches. The checks run the same code on copies of disks, and those
+/// marks must not count.
+pub(crate) fn collect_marks<T>(reached: &mut Vec<&'static str>, run: impl FnOnce() -> T) -> T {
+    drop(marks::take());
+    let result = run();
+    reached.extend(marks::take());
+    result
 }

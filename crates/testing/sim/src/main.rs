@@ -1,177 +1,220 @@
-//! Runs the simulator: one seed to look at it, or many to find one that fails.
+//! Runs the simulator: one seed or plan to study it, or many seeds to find one that fails.
 
-use anyhow::{Result, bail};
+use std::{fs, ops::Range, path::PathBuf};
+
+use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use milena_sim::{Corruption, Options, run};
-use protocol::sorted::SortedMap;
+use milena_sim::{Constraints, Feature, NODES_MAX, Plan, Summary, Violation, replay, run};
 
-/// Runs a node under a simulated disk, clock, network and clients, and looks for promises it does not keep.
+/// The value of `--steps` that stands for the usual duration.
+const USUAL_STEPS: u64 = 3000;
+
+/// Simulates Milena clusters under faults, and checks their guarantees.
 #[derive(Debug, Parser)]
-#[command(name = "sim")]
+#[command(
+    name = "sim",
+    after_help = "Examples:\n  sim --seeds 0..1000 --with corruption,tiers\n  sim --seed 7 --print\n  \
+                  sim --seed 7 --shrink small.toml\n  sim --plan small.toml --verbose"
+)]
 struct Args {
-    /// Runs this seed.
+    /// Run this seed. With --plan, it replaces the plan's schedule
     #[arg(long, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Runs the seeds from the first to before the second, as in 0..1000.
-    #[arg(long, value_parser = parse_seeds, default_value = "0..100")]
-    seeds: (u64, u64),
-    /// How many hosts there are, with a node on each.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=9))]
-    hosts: u8,
-    /// How many events happen before the faults end; with several hosts, and --pipelines or --moves, five times as
-    /// many.
-    #[arg(long, default_value_t = Options::default().steps)]
-    steps: u64,
-    /// Kills and stops the node, and leaves the power on.
-    #[arg(long)]
-    no_power_cuts: bool,
-    /// Has only clients that use transactions and consumer groups.
-    #[arg(long)]
-    pipelines: bool,
-    /// Lets disks of a cluster be full for a while, as they are without this option.
-    #[arg(long, hide = true)]
-    full_disks: bool,
-    /// Gives the disks room at all times.
-    #[arg(long, conflicts_with = "full_disks")]
-    no_full_disks: bool,
-    /// Loses disks of a cluster, replaces them by empty ones and sets them back to old copies, as happens without this
-    /// option.
-    #[arg(long, hide = true)]
-    lost_disks: bool,
-    /// Replaces disks of a cluster only when all is well.
-    #[arg(long, conflicts_with = "lost_disks")]
-    no_lost_disks: bool,
-    /// Moves old segments of some topics to a remote store, which fails now and then.
-    #[arg(long)]
-    tiers: bool,
-    /// Restores the cluster from that store, and replaces the disks of all replicas, while transactions run.
-    #[arg(long, conflicts_with_all = ["pipelines", "moves", "acls"])]
-    restores: bool,
-    /// Balances the cluster and empties brokers all the time; needs four hosts or more.
-    #[arg(long)]
-    moves: bool,
-    /// Lets nodes go by ACLs, and gives and takes away the right of a client.
-    #[arg(long)]
-    acls: bool,
-    /// Lets the nodes open few files, and at times none.
-    #[arg(long)]
-    open_files: bool,
-    /// Corrupts and deletes the files of replicas; needs --hosts 3.
-    #[arg(
-        long,
-        value_name = "MODE",
-        num_args = 0..=1,
-        default_missing_value = "repairable",
-        conflicts_with_all = ["pipelines", "restores", "moves", "acls", "open_files", "lost_disks"],
-    )]
-    corruption: Option<Corruption>,
-    /// Runs two clusters that mirror a topic from each other; the seed decides the number of their hosts.
-    #[arg(
-        long,
-        conflicts_with_all = ["hosts", "pipelines", "tiers", "restores", "moves", "acls", "open_files", "corruption"],
-    )]
-    mirrors: bool,
-    /// Cuts off and destroys whole racks, with this milena.min.insync.racks; needs --hosts 5.
-    #[arg(
-        long,
-        value_name = "MIN",
-        num_args = 0..=1,
-        default_missing_value = "2",
-        value_parser = clap::value_parser!(u8).range(1..=2),
-        conflicts_with_all = ["mirrors", "pipelines", "tiers", "restores", "moves", "acls", "corruption"],
-    )]
-    racks: Option<u8>,
-    /// Gives the nodes a known bug, by the name that `protocol::bugs::on` has for it.
-    #[arg(long)]
+    /// Run a range of seeds or schedules, such as 0..1000 [default without --plan: 0..100]
+    #[arg(long, value_parser = parse_seeds)]
+    seeds: Option<Range<u64>>,
+    /// Run the plan in this file instead of generating one
+    #[arg(long, value_name = "FILE", conflicts_with = "Choices")]
+    plan: Option<PathBuf>,
+    /// Print the plan instead of running it
+    #[arg(long, conflicts_with_all = ["shrink", "verbose", "bug"])]
+    print: bool,
+    /// Shrink the first plan that fails, and write the result to this file
+    #[arg(long, value_name = "FILE", conflicts_with = "keep_going")]
+    shrink: Option<PathBuf>,
+    /// Turn on a bug switch
+    #[arg(long, value_name = "NAME")]
     bug: Option<String>,
-    /// Prints every event.
+    /// Print every event
     #[arg(long)]
     verbose: bool,
-    /// Goes on after a seed that fails.
+    /// Continue after a failure
     #[arg(long)]
     keep_going: bool,
+    #[command(flatten)]
+    choices: Choices,
 }
 
-fn parse_seeds(text: &str) -> Result<(u64, u64), String> {
-    let ends = text.split_once("..").ok_or("write it as in 0..1000")?;
-    let parse = |end: &str| end.parse::<u64>().map_err(|error| error.to_string());
-    Ok((parse(ends.0)?, parse(ends.1)?))
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Constraints on generated plans")]
+struct Choices {
+    /// Features that every plan has, separated by commas
+    #[arg(long, value_delimiter = ',', value_name = "FEATURE")]
+    with: Vec<Feature>,
+    /// Features that no plan has
+    #[arg(long, value_delimiter = ',', value_name = "FEATURE", hide_possible_values = true)]
+    without: Vec<Feature>,
+    /// The number of nodes
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(NODES_MAX)))]
+    hosts: Option<u8>,
+    /// Scales the duration of the faults; 6000 doubles it
+    #[arg(long, default_value_t = USUAL_STEPS, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    steps: u64,
+    /// Short for --with racks, with this milena.min.insync.racks
+    #[arg(long, value_name = "MIN", num_args = 0..=1, default_missing_value = "2")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=2))]
+    racks: Option<u8>,
+    /// Short for --with corruption, and --with or --without lost-batches
+    #[arg(long, value_name = "MODE", num_args = 0..=1, default_missing_value = "repairable")]
+    corruption: Option<Corruption>,
+    /// Short for --with pipelines
+    #[arg(long)]
+    pipelines: bool,
+    /// Short for --with tiers
+    #[arg(long)]
+    tiers: bool,
+    /// Short for --with restores
+    #[arg(long)]
+    restores: bool,
+    /// Short for --with reassignments
+    #[arg(long)]
+    moves: bool,
+    /// Short for --with acls
+    #[arg(long)]
+    acls: bool,
+    /// Short for --with open-files
+    #[arg(long)]
+    open_files: bool,
+    /// Short for --with mirrors
+    #[arg(long)]
+    mirrors: bool,
+    /// Short for --with full-disks
+    #[arg(long)]
+    full_disks: bool,
+    /// Short for --with lost-disks
+    #[arg(long)]
+    lost_disks: bool,
+    /// Short for --without power-cuts
+    #[arg(long)]
+    no_power_cuts: bool,
+    /// Short for --without full-disks
+    #[arg(long)]
+    no_full_disks: bool,
+    /// Short for --without lost-disks,lost-ends,corrupt-metadata
+    #[arg(long)]
+    no_lost_disks: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Corruption {
+    /// One intact copy of every batch is left
+    Repairable,
+    /// Some batches have none, and an operator discards their offsets
+    Lossy,
+}
+
+impl Choices {
+    fn constraints(&self) -> Constraints {
+        use Feature::*;
+        let with = [
+            (self.racks.is_some(), Racks),
+            (self.corruption.is_some(), Corruption),
+            (self.corruption == Some(self::Corruption::Lossy), LostBatches),
+            (self.pipelines, Pipelines),
+            (self.tiers, Tiers),
+            (self.restores, Restores),
+            (self.moves, Reassignments),
+            (self.acls, Acls),
+            (self.open_files, OpenFiles),
+            (self.mirrors, Mirrors),
+            (self.full_disks, FullDisks),
+            (self.lost_disks, LostDisks),
+        ];
+        let without = [
+            (self.corruption == Some(self::Corruption::Repairable), LostBatches),
+            (self.no_power_cuts, PowerCuts),
+            (self.no_full_disks, FullDisks),
+            (self.no_lost_disks, LostDisks),
+            (self.no_lost_disks, LostEnds),
+            (self.no_lost_disks, CorruptMetadata),
+        ];
+        let combine = |named: &[Feature], flags: &[(bool, Feature)]| {
+            let flagged = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, feature)| feature);
+            named.iter().chain(flagged).copied().collect()
+        };
+        Constraints {
+            hosts: self.hosts,
+            with: combine(&self.with, &with),
+            without: combine(&self.without, &without),
+            duration_percent: Some(self.steps * 100 / USUAL_STEPS),
+            min_insync_racks: self.racks,
+        }
+    }
+}
+
+fn parse_seeds(text: &str) -> Result<Range<u64>> {
+    let (from, to) = text.split_once("..").context("expected a range such as 0..1000")?;
+    Ok(from.parse()?..to.parse()?)
 }
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    if args.corruption.is_some() && args.hosts != 3 {
-        bail!("--corruption needs --hosts 3");
-    }
-    if args.racks.is_some() && args.hosts != 5 {
-        bail!("--racks needs --hosts 5");
-    }
-    let options = Options {
-        hosts: args.hosts.into(),
-        steps: args.steps,
-        power_cuts: !args.no_power_cuts,
-        pipelines: args.pipelines,
-        full_disks: args.full_disks || !args.no_full_disks,
-        lost_disks: args.lost_disks || !args.no_lost_disks,
-        tiers: args.tiers,
-        restores: args.restores,
-        moves: args.moves,
-        acls: args.acls,
-        open_files: args.open_files,
-        corruption: args.corruption,
-        mirrors: args.mirrors,
-        racks: args.racks,
-        verbose: args.verbose,
-    };
     if args.verbose {
         let level = tracing::Level::DEBUG;
         tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false).with_max_level(level).init();
     }
-    protocol::bugs::set(args.bug.map(|bug| &*bug.leak()));
-    let (from, to) = args.seed.map_or(args.seeds, |seed| (seed, seed + 1));
-    let (mut passed, mut failed) = (0u64, Vec::new());
-    let (mut kills, mut power_cuts, mut stops, mut acknowledged) = (0, 0, 0, 0);
-    let (mut committed, mut copied, mut happened) = (0, 0, SortedMap::<&str, u64>::new());
-    // Equal if nothing in the traces has changed, for instance after code has moved.
-    let mut digest = 0u64;
-    for seed in from..to {
-        match run(seed, options) {
+    protocol::bugs::set(args.bug.clone().map(|bug| &*bug.leak()));
+    let read = |file: &PathBuf| -> Result<Plan> { Ok(fs::read_to_string(file)?.parse()?) };
+    let written = args.plan.as_ref().map(|file| read(file).with_context(|| file.display().to_string())).transpose()?;
+    let only_seed = args.seed.or(written.as_ref().filter(|_| args.seeds.is_none()).map(|plan| plan.schedule.into()));
+    let seeds = only_seed.map(|seed| seed..seed.saturating_add(1)).or(args.seeds.clone()).unwrap_or(0..100);
+
+    let (mut total, mut passed, mut failed) = (Summary::default(), 0, Vec::new());
+    for (count, seed) in (1u64..).zip(seeds) {
+        let (plan, features) = match &written {
+            Some(plan) => (plan.with_schedule(seed.try_into().context("a schedule has 32 bits")?), Default::default()),
+            None => Plan::generate(seed, &args.choices.constraints())?,
+        };
+        let features = features.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+        if args.print {
+            println!("# Seed {seed}: {features}\n{plan}");
+            continue;
+        }
+        if only_seed.is_some() && written.is_none() {
+            println!("features: {features}");
+        }
+        match if args.verbose { replay(&plan) } else { run(&plan) } {
             Ok(summary) => {
                 passed += 1;
-                digest = digest.rotate_left(1) ^ summary.digest;
-                kills += summary.kills;
-                power_cuts += summary.power_cuts;
-                stops += summary.stops;
-                acknowledged += summary.acknowledged;
-                committed += summary.committed;
-                copied += summary.copied;
-                for (what, count) in &summary.happened {
-                    *happened.entry(what).or_default() += count;
-                }
-                if args.seed.is_some() {
-                    println!("{summary:#?}");
-                }
+                total.add(&summary);
             }
-            Err(failure) => {
-                println!("{failure}");
+            Err(violation) => {
+                println!("seed {seed} fails {violation}");
                 failed.push(seed);
+                if let Some(file) = &args.shrink {
+                    shrink(plan, &violation, args.bug.clone(), file)?;
+                }
                 if !args.keep_going {
                     break;
                 }
             }
         }
-        if (seed - from + 1).is_multiple_of(100) {
-            println!("{} seeds", seed - from + 1);
+        if count.is_multiple_of(100) {
+            println!("{count} seeds");
         }
     }
-    println!(
-        "{passed} passed, {} failed; {kills} kills, {power_cuts} power cuts, {stops} clean stops, {acknowledged} records, \
-         {committed} transactions, {copied} with copies; digest {digest:016x}",
-        failed.len()
-    );
-    happened.iter().for_each(|(what, count)| println!("{count:>8} {what}"));
-    if !failed.is_empty() {
-        bail!("these seeds fail: {failed:?}");
+    if !args.print {
+        total.happened.iter().for_each(|(what, count)| println!("{count:>8} {what}"));
+        total.marks.iter().for_each(|(mark, count)| println!("{count:>8} mark {mark}"));
+        println!("{passed} passed, {} failed; digest {:016x}", failed.len(), total.digest);
     }
+    ensure!(failed.is_empty(), "these seeds fail: {failed:?}; to replay one, use --seed and --verbose");
     Ok(())
+}
+
+fn shrink(plan: Plan, violation: &Violation, bug: Option<String>, file: &PathBuf) -> Result<()> {
+    let mut small = plan.shrink(violation.check, |plan| println!("shrinking: {} parts left", plan.size()));
+    small.detects = bug;
+    println!("group: {:?} with {}", violation.check, small.fault_kinds().join(", "));
+    fs::write(file, small.to_string()).with_context(|| format!("writing {}", file.display()))
 }

@@ -1,7 +1,7 @@
 //! Two clusters that mirror one topic from each other.
 //!
-//! Each cluster is a [`World`] with its usual faults. [`Regions`] runs the events of both in one time order, carries
-//! the connections between them, and adds faults of its own: cut links, and the loss of a whole cluster. Both clusters
+//! Each cluster is a [`World`] with its own faults. [`Regions`] runs the events of both in one time order, and carries
+//! the connections between them. Both clusters
 //! always have producers, whose IDs overlap. One consumer group moves between them, and an operator issues commands.
 //!
 //! | invariant | checked in |
@@ -14,11 +14,7 @@
 //! | 6. The group skips no record | [`consumer`] |
 //! | 7. Once the faults end, each partition catches up or reports a true reason | [`observe`] |
 
-use std::{
-    fmt,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::{fmt, sync::Arc};
 
 use fastrand::Rng;
 use metadata::{
@@ -32,9 +28,10 @@ use protocol::{
 };
 
 use crate::{
-    outcome::{Failure, Summary},
-    settings::{Options, pick},
-    world::{self, World, set_up::topic_config},
+    outcome::{Check, Checked, Summary, Violation},
+    plan::{Cleanup, Mirror, Plan},
+    random::Streams,
+    world::{self, MS, World, set_up::topic_config},
 };
 
 mod actor;
@@ -57,11 +54,10 @@ const TOPIC: &str = "orders";
 const GROUP: &str = "billing";
 const PARTITIONS: usize = 2;
 
-const MS: u64 = 1_000_000;
 const SECOND: u64 = 1000 * MS;
 
-/// The unit of [`Options::steps`].
-const STEP_NS: u64 = 15 * MS;
+/// The mark for a command that changes the state of a mirror topic.
+pub(crate) const COMMAND: &str = "mirror.command";
 
 /// After the faults have ended, everything has to settle within this time.
 const REST_NS: u64 = 90 * SECOND;
@@ -79,7 +75,7 @@ const fn other(side: Side) -> Side {
     1 - side
 }
 
-/// What a seed decides about the topic and the link.
+/// What the plan says about the topic and the link.
 #[derive(Clone, Copy, Debug)]
 struct Scenario {
     /// Whether [`A`] may lose committed records, in unclean elections and power cuts.
@@ -87,29 +83,9 @@ struct Scenario {
     cleanup: Cleanup,
     max_bytes_per_second: Option<u64>,
     round_trip_ns: u64,
-    fault_interval_ns: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cleanup {
-    None,
-    Compaction,
-    Retention,
-    DeleteRecords,
 }
 
 impl Scenario {
-    fn draw(rng: &mut Rng) -> Self {
-        use Cleanup::{Compaction, DeleteRecords, None, Retention};
-        Self {
-            is_lossy: rng.u8(..4) == 0,
-            cleanup: pick(rng, &[None, None, None, Compaction, Retention, DeleteRecords]),
-            max_bytes_per_second: (rng.u8(..5) == 0).then_some(150),
-            round_trip_ns: pick(rng, &[MS, 70 * MS]),
-            fault_interval_ns: pick(rng, &[2, 5, 15]) * SECOND,
-        }
-    }
-
     fn may_lose(&self, side: Side) -> bool {
         self.is_lossy && side == A
     }
@@ -122,10 +98,6 @@ enum Event {
     Arrival(LinkId, Option<Vec<u8>>),
     /// A blocked link tries again.
     Retry(LinkId),
-    /// A fault, and whether it schedules the next one.
-    Fault {
-        repeats: bool,
-    },
 }
 
 struct Cluster {
@@ -177,33 +149,23 @@ struct Regions {
     reachable_from_ns: u64,
 }
 
-pub(crate) fn run(seed: u64, options: Options) -> Result<Summary, Failure> {
-    let mut regions = Regions::new(seed, options);
-    let outcome = catch_unwind(AssertUnwindSafe(|| regions.live(options.steps * STEP_NS)));
-    match outcome.unwrap_or_else(|_| Err("something panicked; what, is above".to_owned())) {
-        Ok(()) => Ok(regions.summary()),
-        Err(what) => {
-            let lines = regions.clusters.iter().flat_map(|cluster| cluster.world.trace.last());
-            let mut trace: Vec<_> = lines.map(str::to_owned).collect();
-            // Lines begin with their right-aligned time.
-            trace.sort_by(|one, other| one[..12].cmp(&other[..12]));
-            Err(Failure { seed, options, what, trace })
-        }
-    }
+pub(crate) fn run(plan: &Plan, mirror: &Mirror, is_verbose: bool) -> Result<Summary, Violation> {
+    let mut regions = Regions::new(plan, mirror, is_verbose)?;
+    regions.live()?;
+    Ok(regions.into_summary())
 }
 
 impl Regions {
-    fn new(seed: u64, options: Options) -> Self {
-        let mut rng = Rng::with_seed(seed);
-        let scenario = Scenario::draw(&mut rng);
-        let clusters = ["A: ", "B: "].map(|label| {
-            // Three hosts cost about ten times as much as one.
-            let hosts = pick(&mut rng, &[1, 1, 1, 3]);
-            let mut world = World::new(rng.u64(..), Options { hosts, ..options });
-            world.trace.label = label;
-            Cluster { world, image: (Offset::ZERO, Arc::default()), mirror: None, is_halted: false }
-        });
-        Self {
+    fn new(plan: &Plan, mirror: &Mirror, is_verbose: bool) -> Result<Self, Violation> {
+        let rng = Streams::new(plan.schedule.into()).stream("mirror");
+        let Mirror { lossy: is_lossy, cleanup, max_bytes_per_second, round_trip_ms, .. } = *mirror;
+        let scenario = Scenario { is_lossy, cleanup, max_bytes_per_second, round_trip_ns: round_trip_ms * MS };
+        let cluster = |planned, label| {
+            let world = World::new(plan, planned, label, is_verbose)?;
+            Ok(Cluster { world, image: (Offset::ZERO, Arc::default()), mirror: None, is_halted: false })
+        };
+        let clusters = [cluster(&plan.cluster, "A: ")?, cluster(&mirror.cluster, "B: ")?];
+        Ok(Self {
             scenario,
             clusters,
             time_ns: 0,
@@ -219,38 +181,36 @@ impl Regions {
             rng,
             is_ending: false,
             reachable_from_ns: u64::MAX,
-        }
+        })
     }
 
-    fn summary(&self) -> Summary {
-        let [mut sum, second] = self.clusters.each_ref().map(|cluster| cluster.world.summary());
-        sum.digest = sum.digest.rotate_left(1) ^ second.digest;
-        sum.kills += second.kills;
-        sum.power_cuts += second.power_cuts;
-        sum.stops += second.stops;
-        (sum.acknowledged, sum.committed) = (self.ledger.acknowledged, self.ledger.committed_transactions());
-        second.happened.iter().for_each(|(what, count)| *sum.happened.entry(what).or_default() += count);
-        second.worked.iter().for_each(|(what, count)| *sum.worked.entry(what).or_default() += count);
+    fn into_summary(mut self) -> Summary {
+        let (acknowledged, committed) = (self.ledger.acknowledged, self.ledger.committed_transactions());
+        self.world(A).count_many("records acknowledged", acknowledged);
+        self.world(A).count_many("transactions committed", committed);
+        let [mut sum, second] = self.clusters.map(|cluster| cluster.world.into_summary());
+        sum.add(&second);
         sum
     }
 
-    fn live(&mut self, duration_ns: u64) -> Result<(), String> {
+    fn live(&mut self) -> Result<(), Violation> {
         self.set_up()?;
-        self.run_for(duration_ns)?;
+        while self.clusters.iter().any(|cluster| !cluster.world.agenda.is_over) {
+            self.run_for(100 * MS)?;
+        }
         self.end_faults()?;
         let deadline = self.time_ns + REST_NS;
-        while let Some(reason) = self.unrest()? {
+        while let Some(reason) = self.unrest().or_fail(Check::Mirror)? {
             if self.time_ns > deadline {
-                return Err(format!("the clusters do not settle: {reason}"));
+                return Err(Check::Liveness.fails(format_args!("the clusters do not settle: {reason}")));
             }
             self.run_for(500 * MS)?;
         }
         Ok(())
     }
 
-    fn set_up(&mut self) -> Result<(), String> {
-        let (scenario, hosts) = (self.scenario, self.clusters.each_ref().map(|cluster| cluster.world.hosts.len()));
-        self.note(A, format_args!("{scenario:?}, hosts {hosts:?}"));
+    fn set_up(&mut self) -> Result<(), Violation> {
+        let scenario = self.scenario;
         self.clusters.iter_mut().try_for_each(|cluster| cluster.world.set_up())?;
         let mut configs = match scenario.cleanup {
             Cleanup::None | Cleanup::DeleteRecords => vec![],
@@ -261,17 +221,17 @@ impl Regions {
             configs.push(("milena.durability", "process-crash"));
             configs.extend([("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")]);
         }
-        self.clusters[A].world.send_create_topic(CreatableTopic {
+        self.clusters[A].world.send_create_topics(vec![CreatableTopic {
             name: TOPIC.into(),
             num_partitions: PARTITIONS as i32,
             replication_factor: -1,
             configs: configs.into_iter().map(|(name, value)| topic_config(name, value)).collect(),
             ..Default::default()
-        })?;
+        }])?;
         self.time_ns = self.clusters[A].world.time_ns.max(self.clusters[B].world.time_ns);
         for side in [A, B] {
-            self.world(side).call_workers();
-            self.observe(side)?;
+            self.world(side).begin();
+            self.observe(side).or_fail(Check::Mirror)?;
             self.add(Producer::idempotent(side));
             // A log that loses a marker turns aborted records into committed ones, even without a mirror.
             if !scenario.may_lose(side) && self.rng.u8(..4) > 0 {
@@ -281,7 +241,6 @@ impl Regions {
         }
         self.add(Consumer::default());
         self.add(Operator::default());
-        self.after(scenario.fault_interval_ns, Event::Fault { repeats: true });
         Ok(())
     }
 
@@ -311,7 +270,7 @@ impl Regions {
         self.events.insert((self.time_ns + delay_ns, self.next_event), event);
     }
 
-    fn run_for(&mut self, duration_ns: u64) -> Result<(), String> {
+    fn run_for(&mut self, duration_ns: u64) -> Result<(), Violation> {
         let until = self.time_ns + duration_ns;
         loop {
             let own = self.events.first_key_value().map(|((time_ns, _), _)| (*time_ns, None));
@@ -320,11 +279,11 @@ impl Regions {
             let Some((time_ns, side)) = next.filter(|(time_ns, _)| *time_ns <= until) else { break };
             self.time_ns = self.time_ns.max(time_ns);
             if let Some(side) = side {
-                self.world(side).step().map_err(|what| format!("{}: {what}", NAMES[side]))?;
-                self.observe(side)?;
+                self.world(side).step().map_err(|violation| violation.within(NAMES[side]))?;
+                self.observe(side).or_fail(Check::Mirror)?;
                 self.cross_border(side);
             } else if let Some((_, event)) = self.events.pop_first() {
-                self.handle(event)?;
+                self.handle(event).or_fail(Check::Mirror)?;
             }
         }
         self.time_ns = until;
@@ -336,43 +295,23 @@ impl Regions {
             Event::Actor(actor, input) => self.run_actor(actor, input)?,
             Event::Arrival(link, frame) => self.arrive(link, frame),
             Event::Retry(link) => self.retry(link),
-            Event::Fault { .. } if self.is_ending => {}
-            Event::Fault { repeats } => {
-                self.fault()?;
-                if repeats {
-                    let delay_ns = self.rng.u64(..2 * self.scenario.fault_interval_ns);
-                    self.after(delay_ns, Event::Fault { repeats });
-                }
-            }
         }
         Ok(())
     }
 
-    fn fault(&mut self) -> Result<(), String> {
+    /// Lets a host of either cluster reach [`COMMAND`], for the faults that wait for it.
+    fn mark_command(&mut self) {
         let side = self.rng.usize(..2);
-        match self.rng.u8(..12) {
-            0 => self.lose_cluster(side),
-            1 | 2 => self.cut_links(),
-            _ => self.world(side).fault().map_err(|what| format!("{}: {what}", NAMES[side]))?,
-        }
+        let host = self.rng.usize(..self.clusters[side].world.hosts.len());
+        self.world(side).hosts[host].marks.push(COMMAND);
         self.wake(side);
-        Ok(())
-    }
-
-    /// Faults on a timer mostly hit idle nodes, so an actor calls this when it starts something delicate.
-    fn provoke_fault(&mut self) {
-        if self.rng.u8(..4) == 0 {
-            let limit_ns = pick(&mut self.rng, &[5 * MS, 50 * MS, 300 * MS]);
-            let delay_ns = self.rng.u64(..limit_ns);
-            self.after(delay_ns, Event::Fault { repeats: false });
-        }
     }
 
     fn lose_cluster(&mut self, side: Side) {
         let duration_ns = self.rng.u64(..12 * SECOND);
         let world = self.world(side);
         // A cluster that is refilling a replaced disk cannot survive a second fault.
-        if world.options.power_cuts && !world.work.needs_calm() {
+        if !world.work.needs_calm() {
             world.black_out(&Vec::from_iter(0..world.hosts.len()), duration_ns);
             self.count(side, "clusters lost");
         }
@@ -383,19 +322,11 @@ impl Regions {
         self.world(side).after(0, world::Event::Look { connection: 0 });
     }
 
-    fn end_faults(&mut self) -> Result<(), String> {
+    fn end_faults(&mut self) -> Result<(), Violation> {
         (self.is_ending, self.reachable_from_ns) = (true, self.time_ns + RECOVERY_NS);
         self.links.heal();
         for side in [A, B] {
-            let world = self.world(side);
-            world.note(format_args!("the faults end"));
-            world.is_ending = true;
-            world.end_faults()?;
-            for host in 0..world.hosts.len() {
-                if world.hosts[host].dying.is_some() {
-                    world.die(host, world.options.worst_death());
-                }
-            }
+            self.world(side).end_faults()?;
             self.wake(side);
         }
         Ok(())

@@ -1,74 +1,115 @@
 //! How a run ended.
 
-use std::fmt;
+use std::{any::Any, fmt};
 
-use crate::settings::{Corruption, Options};
 use protocol::sorted::SortedMap;
 
-/// A rule was broken, or the node did what it must not.
-#[derive(Debug)]
-pub struct Failure {
-    /// The seed.
-    pub seed: u64,
-    /// How the run was started.
-    pub options: Options,
-    /// What was broken.
-    pub what: String,
-    /// The last lines of the trace.
-    pub trace: Vec<String>,
+/// A rule that every run has to keep. Its name identifies a failure while the plan shrinks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Check {
+    /// The cluster forms, and its topics can be created.
+    Setup,
+    /// Nothing panics.
+    Panic,
+    /// A node starts, keeps running, and stops cleanly.
+    Node,
+    /// Simulated time advances.
+    Spinning,
+    /// Once the faults have ended, the cluster recovers and all clients finish.
+    Liveness,
+    /// Clients get only the responses that the faults explain.
+    Responses,
+    /// Each record has one offset, in the order in which it was sent.
+    Records,
+    /// A restarted node or a new leader has every record that was acknowledged or read.
+    Durability,
+    /// Committed offsets never regress.
+    Offsets,
+    /// Transactions are atomic, and each record is copied once.
+    Transactions,
+    /// Acknowledged changes to topics and configs last.
+    Metadata,
+    /// All nodes have the same committed metadata, and an epoch has one controller.
+    Quorum,
+    /// The offsets of a replica are consistent, and it is online.
+    Partitions,
+    /// In-sync replicas have all committed records, and all replicas converge.
+    Replication,
+    /// A coordinator's state is that of its log.
+    Coordinators,
+    /// Health checks raise no false alarm.
+    Health,
+    /// A lack of file descriptors takes nothing offline.
+    OpenFiles,
+    /// The remote store has whatever the disks have deleted.
+    RemoteCopies,
+    /// No node destroys the last intact copy of a record.
+    IntactCopies,
+    /// A consumer gets exactly what was committed.
+    Reads,
+    /// A cluster can be restored from its remote store.
+    Restore,
+    /// The [invariants of mirrors](crate::mirrors).
+    Mirror,
 }
 
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.trace.iter().try_for_each(|line| writeln!(f, "{line}"))?;
-        let Self { seed, options, what, .. } = self;
-        let hosts = if options.hosts == 1 { String::new() } else { format!(" --hosts {}", options.hosts) };
-        let crowd = if options.pipelines { " --pipelines" } else { "" };
-        let tiers = if options.tiers { " --tiers" } else { "" };
-        let restores = if options.restores { " --restores" } else { "" };
-        let moves = if options.moves { " --moves" } else { "" };
-        let acls = if options.acls { " --acls" } else { "" };
-        let files = if options.open_files { " --open-files" } else { "" };
-        let corruption = match options.corruption {
-            None => "",
-            Some(Corruption::Repairable) => " --corruption",
-            Some(Corruption::Lossy) => " --corruption=lossy",
-        };
-        let mirrors = if options.mirrors { " --mirrors" } else { "" };
-        let racks = options.racks.map(|racks| format!(" --racks={racks}")).unwrap_or_default();
-        let power = if options.power_cuts { "" } else { " --no-power-cuts" };
-        let disks = if options.lost_disks || options.hosts == 1 { "" } else { " --no-lost-disks" };
-        let room = if options.full_disks || options.hosts == 1 { "" } else { " --no-full-disks" };
-        write!(
-            f,
-            "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{restores}{moves}{acls}{files}{corruption}{mirrors}{racks}{power}{disks}{room} --verbose",
-            options.steps
-        )
+/// A check has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{check:?}: {message}")]
+pub struct Violation {
+    pub check: Check,
+    pub message: String,
+}
+
+impl Check {
+    pub(crate) fn fails(self, message: impl fmt::Display) -> Violation {
+        Violation { check: self, message: message.to_string() }
     }
 }
 
-impl std::error::Error for Failure {}
+impl Violation {
+    pub(crate) fn of_panic(panic: &(dyn Any + Send)) -> Self {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        Check::Panic.fails(text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default())
+    }
+
+    #[must_use]
+    pub(crate) fn within(self, context: impl fmt::Display) -> Self {
+        self.check.fails(format_args!("{context}: {}", self.message))
+    }
+}
+
+/// Turns an error into the failure of a check.
+pub(crate) trait Checked<T> {
+    fn or_fail(self, check: Check) -> Result<T, Violation>;
+}
+
+impl<T> Checked<T> for Result<T, String> {
+    fn or_fail(self, check: Check) -> Result<T, Violation> {
+        self.map_err(|message| Violation { check, message })
+    }
+}
 
 /// What a run that passed has done.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Equal for equal runs.
     pub digest: u64,
-    /// How often the node was killed.
-    pub kills: u64,
-    /// How often the power was cut.
-    pub power_cuts: u64,
-    /// How often it was stopped cleanly.
-    pub stops: u64,
-    /// How many records were acknowledged.
-    pub acknowledged: u64,
-    /// How many transactions were committed.
-    pub committed: u64,
-    /// How many transactions were committed with records that others had written, and their offsets.
-    pub copied: u64,
-    /// How often other things went wrong, by their kind.
+    /// How often each kind of fault and operation has happened.
     pub happened: SortedMap<&'static str, u64>,
-    /// How many steps the nodes' workers have done, by the name of their work.
+    /// How often the nodes have reached each [mark](protocol::mark).
+    pub marks: SortedMap<&'static str, u64>,
+    /// How many steps each kind of worker has done.
     pub worked: SortedMap<&'static str, u64>,
+}
+
+impl Summary {
+    /// Adds another run.
+    pub fn add(&mut self, other: &Self) {
+        self.digest = self.digest.rotate_left(1) ^ other.digest;
+        let Self { happened, marks, worked, .. } = self;
+        for (sum, counts) in [(happened, &other.happened), (marks, &other.marks), (worked, &other.worked)] {
+            counts.iter().for_each(|(name, count)| *sum.entry(name).or_default() += count);
+        }
+    }
 }

@@ -12,6 +12,7 @@ use server_common::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRe
 
 use crate::{
     host::Look,
+    outcome::Violation,
     wires::{Connection, End},
     world::{Event, World},
 };
@@ -83,7 +84,8 @@ impl World {
             let Some(connection) = link.connection else {
                 if !std::mem::replace(&mut link.is_calling, true) {
                     let backoff = if link.failures == 0 { 0 } else { 10_000_000 << link.failures.min(5) };
-                    let (life, after) = (self.hosts[host].life, backoff + self.latency_ns());
+                    let (life, after) =
+                        (self.hosts[host].life, backoff + self.latency_ns(End::Node { host, destination }, host));
                     self.after(after, Event::Call { host, life, destination, calls: 0 });
                 }
                 return;
@@ -202,7 +204,7 @@ impl World {
         let own =
             self.connections.iter().filter(|(_, connection)| own(connection)).map(|(id, _)| *id).collect::<Vec<_>>();
         for id in own {
-            if self.network.bool() {
+            if self.hosts[host].rng.bool() {
                 drop(self.take_events(|event| matches!(event, Event::Request { connection, .. } if *connection == id)));
                 self.connections.get_mut(&id).into_iter().for_each(|connection| connection.arriving = 0);
             }
@@ -217,7 +219,7 @@ impl World {
         let lost = links.filter(|(.., id)| !self.connections.contains_key(id)).collect::<Vec<_>>();
         for (from, destination, connection) in lost {
             if self.other_end(from, destination) == Some(host) {
-                let after = self.latency_ns();
+                let after = self.latency_ns(End::Node { host: from, destination }, host);
                 self.after(after, Event::Lost { connection, to: End::Node { host: from, destination } });
             }
         }
@@ -238,7 +240,7 @@ impl World {
     }
 
     /// Restores the way from one host to another, and delivers the held-up frames in order.
-    pub(crate) fn mend(&mut self, from: usize, to: usize) -> Result<(), String> {
+    pub(crate) fn mend(&mut self, from: usize, to: usize) -> Result<(), Violation> {
         if self.cuts.remove(&(from, to)) {
             self.note(format_args!("host {from} reaches host {to} again"));
             std::mem::take(&mut self.held).into_iter().try_for_each(|event| self.pass(event))?;

@@ -1,4 +1,4 @@
-//! Runs in which the records behind the last copies are lost while transactions go on, with [`Options::restores`].
+//! Runs in which the records behind the last copies are lost while transactions go on.
 //!
 //! Either all disks are lost, and a new cluster is restored from the store; or all replicas of the topic get new disks,
 //! and their logs continue behind the copies. For that, the first host has the only controller and the internal topics,
@@ -7,158 +7,75 @@
 //! The producers go on through all of it. After each loss, a new consumer with `read_committed` begins at the first
 //! record. It must get no record of a transaction that was not committed, all of those that began since the last loss,
 //! and reach the end of each partition.
-//!
-//! [`Options::restores`]: crate::Options::restores
 
 use std::path::Path;
 
-use fastrand::Rng;
-use metadata::{
-    MetadataRecord,
-    config::ResourceType,
-    topic_name::{REMOTE_LOG_METADATA, TRANSACTION_STATE},
-};
-use protocol::{
-    ErrorCode,
-    messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
-    stored::metadata::ConfigRecord,
-    types::{BrokerId, Uuid},
-};
+use metadata::{MetadataRecord, config::ResourceType};
+use protocol::stored::metadata::ConfigRecord;
 use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
 use tiered_storage::{Restorable, RestoreError, SequentialReader};
 
 use crate::{
     checks::Checks,
-    client::Client,
-    clients::{Auditor, Transactor},
-    history::TopicFact,
-    host::{Death, true_time},
-    settings::{ARCHIVE, pick},
-    world::{
-        Event, World,
-        set_up::{answer, uuid},
-    },
+    clients::Auditor,
+    host::true_time,
+    plan::{Death, Topic, Workload},
+    settings::ARCHIVE,
+    world::{Event, World, set_up::uuid},
 };
 
-const TOPIC: &str = "transactional";
-const PARTITIONS: i32 = 2;
-
-/// The consumer is the first client, and the topic is the first one of the history.
-const CONSUMER: usize = 0;
-const IN_HISTORY: usize = 0;
+/// The topic configs that the operator sets again after a restore.
+const LOST_CONFIGS: [&str; 3] = ["milena.durability", "internal.segment.bytes", "local.retention.bytes"];
 
 /// What a run with such losses remembers.
 #[derive(Debug, Default)]
 pub(crate) struct Restores {
-    /// The configs of the topic that a restore loses. The operator sets them again.
-    configs: Vec<(&'static str, &'static str)>,
-    /// The step at which records are lost next.
-    due: u64,
-    /// Whether that has happened. The store may then have a copy of lost records, which was not listed yet.
-    has_lost_records: bool,
+    /// Whether there was one. The store may then have a copy of lost records, which was not listed yet.
+    pub(crate) has_lost_records: bool,
 }
 
 impl World {
-    /// Creates the topics, and returns the clients.
-    pub(crate) fn set_up_restores(&mut self, rng: &mut Rng) -> Result<Vec<Box<dyn Client>>, String> {
-        let first = [self.nodes[0]];
-        self.create_on(TRANSACTION_STATE, &first, 1, &[("cleanup.policy", "compact")])?;
-        self.create_on(REMOTE_LOG_METADATA, &first, 1, &[("cleanup.policy", "delete"), ("retention.ms", "-1")])?;
-        // A batch has about 100 bytes. So most copies end inside a transaction.
-        self.restores.configs = vec![
-            ("milena.durability", "power-loss"),
-            ("internal.segment.bytes", pick(rng, &["200", "400", "800"])),
-            ("local.retention.bytes", pick(rng, &["0", "0", "1000", "-2"])),
-        ];
-        let configs = [&self.restores.configs[..], &[("remote.storage.enable", "true")]].concat();
-        let brokers = self.nodes[usize::from(self.is_cluster())..].to_vec();
-        let id = self.create_on(TOPIC, &brokers, rng.usize(1..=brokers.len().min(3)), &configs)?;
-        self.history.facts.topics.insert(TOPIC.to_owned(), TopicFact::Present(Some(id)));
-        let topic = self.history.add_topic(TOPIC, id, PARTITIONS as usize, true);
-        self.history.topics[topic].is_going = true;
-        self.restores.due = self.pause_between_losses();
-        let mut clients = vec![self.new_consumer()];
-        for i in 0..rng.usize(1..=3) {
-            clients.push(Box::new(Transactor::new(format!("transactor-{i}"), topic, rng.bool())));
+    /// Gives all hosts but the first new disks.
+    pub(crate) fn replace_replicas(&mut self) -> Result<(), String> {
+        if !self.is_cluster() || self.history.is_restored {
+            return Ok(());
         }
-        Ok(clients)
+        self.count("new disks under all replicas");
+        for host in 1..self.hosts.len() {
+            self.end_node(host);
+            self.format_new_disk(host, None)?;
+        }
+        self.lose_records();
+        Ok(())
     }
 
-    /// Creates a topic whose partitions have so many replicas on these brokers.
-    fn create_on(
-        &mut self,
-        name: &'static str,
-        brokers: &[BrokerId],
-        replicas: usize,
-        configs: &[(&'static str, &'static str)],
-    ) -> Result<Uuid, String> {
-        let assignment = |partition_index: i32| CreatableReplicaAssignment {
-            partition_index,
-            broker_ids: brokers.iter().cycle().skip(partition_index as usize).take(replicas).copied().collect(),
-        };
-        let config = |&(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
-            name: name.into(),
-            value: Some(value.into()),
-        };
-        let topic = CreatableTopic {
-            name: name.into(),
-            num_partitions: -1,
-            replication_factor: -1,
-            assignments: (0..PARTITIONS).map(assignment).collect(),
-            configs: configs.iter().map(config).collect(),
-        };
-        let frame = self.ask(0, &CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7)?;
-        match &answer::<CreateTopicsRequest<'_>>(&frame, 7)?.topics[0] {
-            created if created.error_code == ErrorCode::NONE => Ok(created.topic_id),
-            refused => Err(format!("{name} cannot be made: {refused:?}")),
-        }
-    }
-
-    /// In steps, of which more nodes need more for a transaction. Some losses come before the nodes have got over the
-    /// one before.
-    fn pause_between_losses(&mut self) -> u64 {
-        let most = pick(&mut self.faults, &[300, 3000, 6000, 6000]);
-        self.faults.u64(..=most * self.hosts.len() as u64)
-    }
-
-    /// Loses the records behind the last copies, if it is time for that. Returns whether it was.
-    pub(crate) fn may_lose_records(&mut self) -> Result<bool, String> {
-        if !self.options.restores || self.steps < self.restores.due {
-            return Ok(false);
-        }
-        self.restores.due = self.steps + self.pause_between_losses();
-        if self.is_cluster() && !self.history.is_restored && self.faults.u8(..4) > 0 {
-            self.count("new disks under all replicas");
-            self.restores.has_lost_records = true;
-            self.note(format_args!("all replicas of {TOPIC} get new disks"));
-            for host in 1..self.hosts.len() {
-                self.end_node(host);
-                self.format_new_disk(host, None)?;
-            }
-        } else if !self.restore()? {
-            return Ok(false);
-        }
+    fn lose_records(&mut self) {
+        self.restores.has_lost_records = true;
         self.history.transactions.lose_records();
-        self.replace_consumer();
-        Ok(true)
+        self.replace_auditors();
+    }
+
+    fn restored_topics(&self) -> impl Iterator<Item = &Topic> {
+        self.plan.topics.iter().filter(|topic| !topic.is_internal())
     }
 
     fn end_node(&mut self, host: usize) {
         if self.hosts[host].node.is_some() {
-            let death = if self.options.power_cuts && self.faults.bool() { Death::PowerCut } else { Death::Kill };
+            let death = if self.has_power_cuts && self.faults.bool() { Death::PowerCut } else { Death::Kill };
             self.die(host, death);
         }
     }
 
     /// All nodes end. If the store has copies of every partition, they begin again with these, and nothing else.
-    fn restore(&mut self) -> Result<bool, String> {
+    pub(crate) fn restore(&mut self) -> Result<(), String> {
         let store = self.store.clone().ok_or("there is no store")?;
         (0..self.hosts.len()).for_each(|host| self.end_node(host));
         self.mend_store();
         // What was being written may be torn. The rest is on its disk long before somebody has set up new machines.
         store.lose_power();
         let layout = self.hosts[0].config.remote_layout;
+        let partitions: usize = self.restored_topics().map(|topic| topic.replicas.len()).sum();
         let found = match Restorable::find(
             &store.disk,
             Path::new(ARCHIVE),
@@ -166,13 +83,15 @@ impl World {
             Some(&self.cluster_id),
             &SequentialReader,
         ) {
-            Ok(found) if found.topics()[0].partitions == PARTITIONS => found,
-            Ok(_) | Err(RestoreError::Nothing) => return Ok(false),
-            Err(RestoreError::Store(_)) if !store.has_copies() => return Ok(false),
+            Ok(found) if found.topics().iter().map(|topic| topic.partitions as usize).sum::<usize>() == partitions => {
+                found
+            }
+            Ok(_) | Err(RestoreError::Nothing) => return Ok(()),
+            Err(RestoreError::Store(_)) if !store.has_copies() => return Ok(()),
             Err(error) => return Err(format!("nothing can be restored: {error}")),
         };
         self.note(format_args!("all disks are lost, and the cluster is restored: {found:?} {:?}", found.warnings));
-        let has_lost_records = std::mem::replace(&mut self.restores.has_lost_records, true);
+        let has_lost_records = self.restores.has_lost_records;
         let is_expected =
             |it: &&String| it.contains("skipped") || has_lost_records && it.contains("previously lost records");
         if let Some(warning) = found.warnings.iter().find(|warning| !is_expected(warning)) {
@@ -182,7 +101,8 @@ impl World {
         found.topics()[0].aborted.iter().for_each(|_| self.count("transactions inside which a restore ends"));
         (0..self.hosts.len()).try_for_each(|host| self.format_new_disk(host, Some(&found)))?;
         (self.checks, self.history.is_restored) = (Checks::default(), true);
-        Ok(true)
+        self.lose_records();
+        Ok(())
     }
 
     /// Gives a host whose node is down a new disk, as `milena format` leaves it.
@@ -199,17 +119,18 @@ impl World {
                 disk.crash();
             }
             write().map_err(|error| format!("the restore fails: {error}"))?;
-            let config = |&(name, value): &(&'static str, &'static str)| {
-                let (resource_type, resource_name) = (ResourceType::Topic.code(), TOPIC.into());
-                MetadataRecord::from(ConfigRecord {
-                    resource_type,
-                    resource_name,
-                    name: name.into(),
-                    value: Some(value.into()),
-                })
-            };
             records.extend(found.records(&self.nodes, now));
-            records.extend(self.restores.configs.iter().map(config));
+            for topic in self.restored_topics() {
+                let lost = topic.configs.iter().filter(|(name, _)| LOST_CONFIGS.contains(&name.as_str()));
+                records.extend(lost.map(|(name, value)| {
+                    MetadataRecord::from(ConfigRecord {
+                        resource_type: ResourceType::Topic.code(),
+                        resource_name: topic.name.clone().into(),
+                        name: name.clone().into(),
+                        value: Some(value.clone().into()),
+                    })
+                }));
+            }
         }
         let voters = if self.is_cluster() { InitialVoters::Elsewhere } else { InitialVoters::Standalone };
         let what = Formatter { cluster_id: &self.cluster_id, voters, records };
@@ -221,22 +142,25 @@ impl World {
         Ok(())
     }
 
-    fn new_consumer(&self) -> Box<dyn Client> {
-        Box::new(Auditor::new("auditor".to_owned(), IN_HISTORY, false, &self.history))
-    }
-
-    /// The consumer ends, and another one begins at the first record.
-    pub(crate) fn replace_consumer(&mut self) {
-        for connection in std::mem::take(&mut self.clients[CONSUMER].connections).values() {
-            if let Some(connection) = self.connections.get_mut(connection) {
-                connection.is_open = false;
+    /// The auditors end, and others begin at the first record.
+    pub(crate) fn replace_auditors(&mut self) {
+        let audits = self.plan.workloads.iter().filter_map(|workload| match workload {
+            Workload::Audit { topic, pace_ms } => Some((self.history.topic_named(topic)?, *pace_ms)),
+            _ => None,
+        });
+        let auditors =
+            (0..self.clients.len()).filter(|index| self.clients[*index].client.name().starts_with("auditor"));
+        for (index, (topic, pace_ms)) in auditors.zip(audits).collect::<Vec<_>>() {
+            for connection in std::mem::take(&mut self.clients[index].connections).values() {
+                self.hang_up(*connection);
             }
+            drop(self.take_events(|event| match event {
+                Event::Connect { client, .. } | Event::Wake { client } | Event::Retry { client } => *client == index,
+                _ => false,
+            }));
+            let name = self.clients[index].client.name().to_owned();
+            self.clients[index].client = Box::new(Auditor::new(name, topic, false, pace_ms * 1000, &self.history));
+            self.after(0, Event::Wake { client: index });
         }
-        drop(self.take_events(|event| match event {
-            Event::Connect { client, .. } | Event::Wake { client } | Event::Retry { client } => *client == CONSUMER,
-            _ => false,
-        }));
-        self.clients[CONSUMER].client = self.new_consumer();
-        self.after(0, Event::Wake { client: CONSUMER });
     }
 }

@@ -13,7 +13,7 @@ use std::{
 use protocol::{
     records::{RecordBatch, next_batch},
     sorted::SortedMap,
-    types::Offset,
+    types::{Offset, TopicPartition},
 };
 use storage::{
     Checkpoint,
@@ -172,13 +172,18 @@ impl Segment {
 }
 
 impl Replica {
+    /// One that would have to copy the whole log.
+    pub(crate) fn missing() -> Self {
+        Self { has_lost_end: true, ..Self::default() }
+    }
+
     /// Reads the directories of a log on a host again.
     pub(crate) fn scan(&mut self, disk: &FaultDisk, log_dirs: &[String], log: &CommittedLog, now_ns: u64) {
-        let (name, mut known) = (format!("{}-0", log.name), std::mem::take(&mut self.segments));
+        let (name, mut known) = (&log.dir_name, std::mem::take(&mut self.segments));
         let last_dir = self.dir.take();
         self.replacements.clear();
         for root in log_dirs.iter().map(Path::new) {
-            let dir = root.join(&name);
+            let dir = root.join(name);
             let Some(files) = disk.view(&dir) else { continue };
             if self.dir.is_none() && last_dir.as_ref() != Some(&dir) {
                 // A move has just written these files.
@@ -198,7 +203,7 @@ impl Replica {
             // A move renames the old directory first.
             for root in log_dirs.iter().map(Path::new) {
                 let entries = disk.inspector().and_then(|disk| disk.entries(root).ok()).unwrap_or_default();
-                let futures = entries.iter().filter(|dir| dir.name.starts_with(&name) && dir.name.ends_with("-future"));
+                let futures = entries.iter().filter(|dir| dir.name.starts_with(name) && dir.name.ends_with("-future"));
                 let files = futures.flat_map(|dir| disk.view(&root.join(&dir.name)).unwrap_or_default());
                 let segments = files.filter(|file| file.name.ends_with(".log"));
                 self.replacements.extend(segments.map(|file| Segment::new(file, None, now_ns)));
@@ -274,7 +279,8 @@ impl Replica {
             let text = disk.synced_content(&self.dir.as_ref()?.parent()?.join(checkpoint))?;
             // Milena's own copy ends with a checksum.
             let offsets = parse_offsets(text.split(|byte| *byte == b'#').next()?).ok()?;
-            offsets.into_iter().find(|(partition, _)| *partition.topic == *log.name).map(|(_, offset)| offset)
+            let is_ours = |name: &TopicPartition| *name.topic == *log.name && name.partition as usize == log.partition;
+            offsets.into_iter().find(|(name, _)| is_ours(name)).map(|(_, offset)| offset)
         };
         read().unwrap_or(Offset::ZERO).0
     }
@@ -292,6 +298,10 @@ impl fmt::Display for Replica {
 }
 
 impl Copies {
+    pub(crate) fn was_corrupted(&self) -> bool {
+        self.hosts.iter().any(|replica| replica.was_corrupted)
+    }
+
     pub(crate) fn compare(&mut self, log: &CommittedLog) {
         self.hosts.iter_mut().chain([&mut self.store]).for_each(|replica| replica.compare(log));
     }

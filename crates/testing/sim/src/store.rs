@@ -120,12 +120,11 @@ impl Store {
         state.faults
     }
 
-    /// Flips a bit in the next upload of records, without an error. Returns `false` after two, because a node stops
+    /// Flips a bit in the next upload of records, without an error. Does nothing after two, because a node stops
     /// uploading records that are corrupted three times.
-    pub(crate) fn corrupt_next_upload(&self) -> bool {
+    pub(crate) fn corrupt_next_upload(&self) {
         let mut state = self.state();
         state.corrupts_next = state.corrupted < 2;
-        state.corrupts_next
     }
 
     /// A host lacks its mount during these of its next calls.

@@ -1,58 +1,35 @@
-//! What happened in a run, line by line: to be read by people, and to be compared.
+//! The events of a run. They are formatted only in a replay, which yields the same run.
 
-use std::{collections::VecDeque, fmt};
+use std::fmt;
 
-/// How many of the last lines a failure shows.
-const SHOWN: usize = 60;
+use crate::random::{FNV_OFFSET, mix};
 
-/// The lines of a run. All count into a digest, the last few are kept.
 #[derive(Debug)]
 pub(crate) struct Trace {
     digest: u64,
-    last: VecDeque<String>,
-    echo: bool,
-    /// Precedes each line, if a run has several traces.
-    pub(crate) label: &'static str,
+    /// Precedes each printed line. `None` prints nothing.
+    label: Option<&'static str>,
 }
 
 impl Trace {
-    /// No lines yet. With `echo` each is printed as it comes.
-    #[must_use]
-    pub(crate) fn new(echo: bool) -> Self {
-        // The start and the prime of FNV-1a.
-        Self { digest: 0xcbf2_9ce4_8422_2325, last: VecDeque::new(), echo, label: "" }
+    pub(crate) fn new(label: Option<&'static str>) -> Self {
+        Self { digest: FNV_OFFSET, label }
     }
 
-    /// Adds a line.
     pub(crate) fn line(&mut self, at_ns: u64, line: fmt::Arguments<'_>) {
-        let text = format!("{:>12.6} {}{line}", at_ns as f64 / 1e9, self.label);
-        for byte in text.bytes() {
-            self.digest = (self.digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-        if self.echo {
-            println!("{text}");
-        }
-        if self.last.len() == SHOWN {
-            self.last.pop_front();
-        }
-        self.last.push_back(text);
-    }
-
-    /// Prints a line only with `echo`, because it is expensive to format. It is not part of the digest.
-    pub(crate) fn detail(&self, at_ns: u64, line: fmt::Arguments<'_>) {
-        if self.echo {
-            println!("{:>12.6} {}{line}", at_ns as f64 / 1e9, self.label);
+        self.digest = mix(self.digest, at_ns);
+        if let Some(label) = self.label {
+            println!("{:>12.6} {label}{line}", at_ns as f64 / 1e9);
         }
     }
 
-    /// A digest of all lines; equal for equal runs.
-    #[must_use]
+    /// Makes the digest depend on a frame.
+    pub(crate) fn frame(&mut self, frame: &[u8]) {
+        self.digest = mix(self.digest, frame.len() as u64);
+    }
+
+    /// A hash of the times of all events, and of the sizes of all frames.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
-    }
-
-    /// The last lines.
-    pub(crate) fn last(&self) -> impl Iterator<Item = &str> {
-        self.last.iter().map(String::as_str)
     }
 }

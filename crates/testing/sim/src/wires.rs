@@ -27,7 +27,7 @@ use server_common::{Destination, NoResponse, Peer, Principal};
 
 use crate::{
     client::{Cx, Input, Output},
-    host::{host_of, true_time},
+    host::{collect_marks, host_of, true_time},
     world::{Event, World},
 };
 
@@ -46,7 +46,7 @@ impl Wake for Flag {
 }
 
 /// The other end of a connection to a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum End {
     Client(usize),
     /// A node, on another host or the same one.
@@ -184,8 +184,20 @@ fn peer(host: u8, port: u16, is_controller: bool) -> Peer {
 }
 
 impl World {
-    pub(crate) fn latency_ns(&mut self) -> u64 {
-        self.network.u64(..=self.weather.latency_us_max) * 1000
+    /// The time that the next frame needs between an end and a host.
+    pub(crate) fn latency_ns(&mut self, end: End, host: usize) -> u64 {
+        let rng = self.latencies.entry((end, host)).or_insert_with(|| match end {
+            End::Client(client) => {
+                self.streams.stream(format_args!("{} to {host}", self.clients[client].client.name()))
+            }
+            _ => self.streams.stream(format_args!("{end:?} to {host}")),
+        });
+        rng.u64(..=self.plan.latency_us) * 1000
+    }
+
+    fn latency_of(&mut self, connection: u64) -> u64 {
+        let ends = self.connections.get(&connection).map(|connection| (connection.from, connection.host));
+        ends.map_or(0, |(end, host)| self.latency_ns(end, host))
     }
 
     /// Collects the responses that are ready on all connections, each with the connection's id.
@@ -200,7 +212,7 @@ impl World {
             if !connection.is_idle(now) {
                 host.acts();
                 let Some(node) = &host.node else { continue };
-                match connection.step(node, now) {
+                match collect_marks(&mut host.marks, || connection.step(node, now)) {
                     Ok(answers) => outgoing.extend(answers.into_iter().map(|frame| (id, frame))),
                     Err(reason) => closed.push((id, reason)),
                 }
@@ -235,7 +247,7 @@ impl World {
 
     /// Sends a response from a node.
     pub(crate) fn send_answer(&mut self, id: u64, frame: Vec<u8>) {
-        let latency = self.latency_ns().min(WIRE_NS / 2);
+        let latency = self.latency_of(id).min(WIRE_NS / 2);
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if !connection.is_open {
             return;
@@ -336,7 +348,7 @@ impl World {
     /// Sends a request. Nothing arrives over a broken connection any more: earlier requests may be lost, and TCP never
     /// leaves a gap.
     pub(crate) fn send_request(&mut self, id: u64, frame: Vec<u8>) {
-        let latency = self.latency_ns();
+        let latency = self.latency_of(id);
         let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open) else { return };
         let at = connection.last_sent_ns.max(self.time_ns + latency);
         connection.last_sent_ns = at;

@@ -7,12 +7,7 @@
 //!
 //! Events name their [`Host`].
 
-use std::{
-    collections::VecDeque,
-    fmt,
-    ops::Range,
-    panic::{AssertUnwindSafe, catch_unwind},
-};
+use std::{collections::VecDeque, fmt};
 
 use fastrand::Rng;
 use protocol::{
@@ -26,36 +21,34 @@ use storage::disk::wait_in_shortage;
 use crate::{
     checks::Checks,
     client::{Client, Input},
-    faults::{Balancing, Operators, Outage},
+    faults::{Agenda, Balancing, Operators, Outage},
     history::History,
-    host::{Death, Host, Quirks},
-    mirrors::{self, Border},
-    outcome::{Failure, Summary},
+    host::Host,
+    mirrors::Border,
+    outcome::{Check, Checked, Summary, Violation},
     peers::Link,
+    plan::{Cluster, Fault, Plan},
+    random::Streams,
     restores::Restores,
     segments::Replicas,
-    settings::{Options, Weather},
     store::Store,
     trace::Trace,
     wires::{Connection, End},
 };
 
-mod corruption;
-mod racks;
+mod ending;
+pub(crate) mod requests;
 pub(crate) mod set_up;
+mod workloads;
 
-/// After the faults have ended, everything has to settle within this much simulated time.
-pub(crate) const REST_NS: u64 = 300_000_000_000;
+/// In nanoseconds.
+pub(crate) const MS: u64 = 1_000_000;
 
-/// After that, replicas that are still behind have to come closer to their leaders in each such time.
-const PROGRESS_NS: u64 = 10_000_000_000;
+/// Without faults, a cluster has to recover within this time.
+pub(crate) const RECOVERY_NS: u64 = 120_000 * MS;
 
-/// So many times more events happen in a cluster with pipelines or moves: most are what its nodes say to each other,
-/// and a transaction needs hundreds of them.
-const CHATTER: u64 = 5;
-
-/// With mirrors, the checks of a single cluster follow only about one in so many events. Other modes cover them.
-const MIRROR_CHECK_INTERVAL: u64 = 32;
+/// More events in one simulated second mean that a worker or client spins.
+const EVENTS_PER_SECOND_MAX: u32 = 50_000;
 
 /// What happens at some time.
 #[derive(Debug)]
@@ -88,8 +81,8 @@ pub(crate) enum Event {
     Mend { from: usize, to: usize },
     /// A node that is to stop asks whether it may go.
     Leave { host: usize, life: u64 },
-    /// Disks that were full have room again.
-    Room { hosts: Range<usize> },
+    /// A full disk has free space again.
+    Room { host: usize },
     /// Other programs have closed their files.
     Descriptors { host: usize },
     /// A process that was paused goes on.
@@ -98,19 +91,26 @@ pub(crate) enum Event {
     Balance,
     /// The last of so many faults of the remote store is over.
     MendStore { fault: u64 },
-    /// A rack is cut off or destroyed.
-    RackFault,
+    /// The next fault of the plan may be due.
+    Agenda,
+    /// The delay of a fault that waited for a mark is over.
+    Fault { fault: Box<Fault>, host: usize },
 }
 
 /// The world of one run.
 #[derive(Debug)]
 pub(crate) struct World {
-    pub(crate) options: Options,
-    pub(crate) weather: Weather,
+    pub(crate) plan: Cluster,
+    /// See [`Cluster::has_power_cuts`]. A mirror fails over because its source has lost power.
+    pub(crate) has_power_cuts: bool,
+    /// Whether it is one of two clusters that mirror each other.
+    pub(crate) is_mirrored: bool,
+    pub(crate) agenda: Agenda,
     pub(crate) time_ns: u64,
     events: SortedMap<(u64, u64), Event>,
     next_event: u64,
-    pub(crate) steps: u64,
+    /// The current simulated second, and the number of its events.
+    load: (u64, u32),
     pub(crate) hosts: Vec<Host>,
     /// The numbers of their nodes.
     pub(crate) nodes: Vec<BrokerId>,
@@ -122,19 +122,15 @@ pub(crate) struct World {
     pub(crate) links: SortedMap<(usize, Destination), Link>,
     /// Traffic with the other cluster and its clients, in runs with mirrors.
     pub(crate) border: Border,
-    /// Whether a rack has yet to be destroyed.
-    awaits_rack_loss: bool,
     /// What `meta.properties` says.
     pub(crate) cluster_id: String,
     /// Whether controllers join the quorum by themselves; else the configuration names the voters.
     pub(crate) joins: bool,
     pub(crate) work: Operators,
-    pub(crate) balancing: Balancing,
+    pub(crate) balancing: Option<Balancing>,
     pub(crate) restores: Restores,
-    /// What the disks contain, in runs with corruption.
+    /// What the disks contain of each log in the ledger.
     pub(crate) replicas: Replicas,
-    /// The broker that sends no tagged fields to repairs.
-    pub(crate) old_peer: Option<BrokerId>,
     /// Nodes that stop one after the other.
     pub(crate) outage: Outage,
     /// The voters of the metadata quorum with their directories, as they were when a node died last.
@@ -149,14 +145,13 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) checks: Checks,
     pub(crate) trace: Trace,
+    pub(crate) streams: Streams,
+    /// The stream of the last fault.
     pub(crate) faults: Rng,
-    pub(crate) network: Rng,
-    people: Rng,
+    /// The streams of the links, by the end that connects and the other host.
+    pub(crate) latencies: SortedMap<(End, usize), Rng>,
     pub(crate) is_ending: bool,
-    pub(crate) deaths: [u64; 3],
-    /// How often each other kind of fault has happened.
-    pub(crate) happened: SortedMap<&'static str, u64>,
-    pub(crate) worked: SortedMap<&'static str, u64>,
+    pub(crate) summary: Summary,
 }
 
 /// A client, and what it is connected to.
@@ -180,71 +175,39 @@ impl fmt::Debug for Participant {
     }
 }
 
-/// Runs one seed.
-///
-/// # Errors
-/// A rule was broken.
-pub fn run(seed: u64, options: Options) -> Result<Summary, Failure> {
-    if options.mirrors {
-        return mirrors::run(seed, options);
-    }
-    let mut world = World::new(seed, options);
-    let lived = catch_unwind(AssertUnwindSafe(|| world.live()));
-    match lived.unwrap_or_else(|_| Err("something panicked; what, is above".to_owned())) {
-        Ok(()) => Ok(world.summary()),
-        Err(what) => {
-            let trace = world.trace.last().map(str::to_owned).collect();
-            Err(Failure { seed, options, what, trace })
-        }
-    }
-}
-
 impl World {
-    /// A world in which nothing has happened yet.
-    #[must_use]
-    pub(crate) fn new(seed: u64, options: Options) -> Self {
-        let options = if options.restores { Options { tiers: true, lost_disks: false, ..options } } else { options };
-        let options = Options { lost_disks: options.lost_disks && !options.has_own_faults(), ..options };
-        let mut rng = Rng::with_seed(seed);
-        // Each part has its own chance, so that a draw more in one does not change the others.
-        let (mut settings, disk) = (rng.fork(), rng.u64(..));
-        let weather = Weather::draw(&mut settings, &options);
-        let mut hosts = vec![Host::new(0, &options, &mut settings, disk, rng.fork())];
-        hosts.extend((1..options.hosts).map(|i| Host::new(i, &options, &mut settings, rng.u64(..), rng.fork())));
-        let nodes = hosts.iter().map(Host::id).collect();
-        if options.hosts > 1 {
-            hosts.iter_mut().for_each(|host| host.quirks = Quirks::draw(&mut settings));
-        }
-        if options.corruption.is_some() {
-            // Otherwise a tombstone from one host could be an hour overdue on another.
-            hosts.iter_mut().for_each(|host| host.quirks.ahead_ms = host.quirks.ahead_ms.min(30));
-        }
-        let joins = options.hosts > 1 && !options.restores && !options.has_own_faults() && settings.bool();
-        if joins {
-            hosts.iter_mut().for_each(Host::join_quorum);
-        }
-        Self {
-            options,
-            weather,
+    /// A cluster of a plan, in which nothing has happened yet. `label` tells it from the other one.
+    pub(crate) fn new(
+        plan: &Plan,
+        cluster: &Cluster,
+        label: &'static str,
+        is_verbose: bool,
+    ) -> Result<Self, Violation> {
+        let streams = Streams::new(plan.schedule.into()).within(label);
+        let hosts = (0..cluster.nodes.len()).map(|host| Host::new(host, cluster, streams));
+        let hosts = hosts.collect::<Result<Vec<_>, _>>().or_fail(Check::Setup)?;
+        Ok(Self {
+            plan: cluster.clone(),
+            has_power_cuts: cluster.has_power_cuts() || plan.mirror.is_some(),
+            is_mirrored: plan.mirror.is_some(),
+            agenda: Agenda::new(&cluster.faults, plan.duration_ms),
             time_ns: 0,
             events: SortedMap::new(),
             next_event: 0,
-            steps: 0,
+            load: (0, 0),
+            nodes: hosts.iter().map(Host::id).collect(),
+            joins: cluster.dynamic_quorum && hosts.len() > 1,
             hosts,
-            nodes,
             connections: SortedMap::new(),
             next_connection: 0,
             store: None,
             links: SortedMap::new(),
             border: Border::default(),
-            awaits_rack_loss: options.racks.is_some(),
             cluster_id: String::new(),
-            joins,
             work: Operators::default(),
-            balancing: Balancing::default(),
+            balancing: None,
             restores: Restores::default(),
             replicas: Replicas::default(),
-            old_peer: None,
             outage: Outage::default(),
             voters: Vec::new(),
             cuts: SortedSet::new(),
@@ -253,110 +216,39 @@ impl World {
             clients: Vec::new(),
             history: History::default(),
             checks: Checks::default(),
-            trace: Trace::new(options.verbose),
-            faults: rng.fork(),
-            network: rng.fork(),
-            people: rng.fork(),
+            trace: Trace::new(is_verbose.then_some(label)),
+            streams,
+            faults: streams.stream("faults"),
+            latencies: SortedMap::new(),
             is_ending: false,
-            deaths: [0; 3],
-            happened: SortedMap::new(),
-            worked: SortedMap::new(),
-        }
+            summary: Summary::default(),
+        })
     }
 
-    pub(crate) fn summary(&self) -> Summary {
-        Summary {
-            digest: self.trace.digest(),
-            stops: self.deaths[Death::Stop as usize],
-            kills: self.deaths[Death::Kill as usize],
-            power_cuts: self.deaths[Death::PowerCut as usize],
-            acknowledged: self.history.acknowledged,
-            committed: self.history.transactions.committed(),
-            copied: self.history.copies.transactions,
-            happened: self.happened.clone(),
-            worked: self.worked.clone(),
-        }
-    }
-
-    /// The whole run: makes nodes and clients, lets faults happen for a while, lets everything settle, and checks it
-    /// all.
-    fn live(&mut self) -> Result<(), String> {
-        let weather = self.weather;
-        self.note(format_args!("{weather:?}"));
-        if self.is_cluster() {
-            let quirks = self.hosts.iter().map(|host| host.quirks).collect::<Vec<_>>();
-            self.note(format_args!("{quirks:?}"));
-        }
-        self.history.files_are_scarce = self.options.open_files;
+    /// The whole run.
+    pub(crate) fn run(mut self) -> Result<Summary, Violation> {
         self.set_up()?;
-        if self.is_cluster() {
-            // Nothing has gone wrong yet, and the nodes had much to say to each other.
-            self.steps = 0;
-        }
-        let is_long = self.is_cluster() && self.options.is_long() || self.options.restores;
-        let steps = self.options.steps * if is_long { CHATTER } else { 1 };
-        let mut next_fault = 0;
-        while self.steps < steps || self.awaits_rack_loss {
-            if self.may_lose_records()? {
-                // While the logs begin behind their copies, perhaps.
-                next_fault = self.steps + self.faults.u64(..500);
-            }
-            if self.steps >= next_fault {
-                self.fault()?;
-                next_fault = self.steps + self.faults.u64(1..=2 * self.weather.events_between_faults);
-            }
-            self.step()?;
-        }
-        self.note(format_args!("the faults end"));
-        self.is_ending = true;
-        self.end_faults()?;
-        if self.options.restores {
-            // By now, the markers that ended the lost transactions may be in copies, too.
-            self.replace_consumer();
-        }
-        for host in 0..self.hosts.len() {
-            if self.hosts[host].a_disk_failed {
-                self.die(host, Death::PowerCut);
-            } else if self.hosts[host].dying.is_some() {
-                self.die(host, self.options.worst_death());
-            }
-        }
-        if self.options.corruption.is_some() {
-            return self.await_repairs();
-        }
-        let mut until = self.time_ns + REST_NS;
-        let mut is_draining = self.is_draining();
-        let mut least_lag = i64::MAX;
-        while !self.is_at_rest() {
-            // Balancing begins when the last drain has ended, and may copy the same logs again.
-            if is_draining && !self.is_draining() {
-                (until, is_draining) = (self.time_ns + REST_NS, false);
-            }
-            // A slow disk may need longer to copy a log. The lag has to shrink, so this ends.
-            if self.time_ns > until
-                && let lag = self.lag()
-                && lag < least_lag
-            {
-                (until, least_lag) = (self.time_ns + PROGRESS_NS, lag);
-            }
-            if self.time_ns > until {
-                let waiting = self.clients.iter().filter(|one| !one.client.is_done(&self.history));
-                let names = waiting.map(|one| format!("{} ", one.client.name())).collect::<String>();
-                let agreement = self.disagreement().or_else(|| self.unsettled()).unwrap_or_default();
-                let balance = if self.is_balanced() { "" } else { "the cluster is not balanced " };
-                let copies = self.history.copies.missing(&self.history.transactions);
-                let copies = copies.filter(|_| self.options.pipelines).unwrap_or_default();
-                return Err(format!("it does not come to rest: {names}{balance}{agreement}{copies}"));
-            }
-            self.step()?;
-        }
-        self.look_at_the_end()
+        self.run_faults()?;
+        self.finish()?;
+        Ok(self.into_summary())
     }
 
-    fn is_at_rest(&self) -> bool {
-        let are_up = self.hosts.iter().all(|host| host.node.is_some()) && self.disagreement().is_none();
-        let is_settled = self.unsettled().is_none() && self.is_balanced();
-        are_up && is_settled && self.clients.iter().all(|one| one.client.is_done(&self.history))
+    pub(crate) fn run_faults(&mut self) -> Result<(), Violation> {
+        self.begin();
+        while !self.agenda.is_over {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn into_summary(mut self) -> Summary {
+        (0..self.hosts.len()).for_each(|host| self.count_copies(host));
+        self.count_many("events", self.next_event);
+        self.count_many("simulated milliseconds", self.time_ns / MS);
+        self.count_many("records acknowledged", self.history.acknowledged);
+        self.count_many("transactions committed", self.history.transactions.committed());
+        self.count_many("transactions that copied records", self.history.copies.transactions);
+        Summary { digest: self.trace.digest(), ..self.summary }
     }
 
     /// Whether there are several hosts.
@@ -368,9 +260,15 @@ impl World {
         self.trace.line(self.time_ns, line);
     }
 
-    /// Something went wrong of this kind.
+    /// Counts something for the summary.
     pub(crate) fn count(&mut self, what: &'static str) {
-        *self.happened.entry(what).or_default() += 1;
+        self.count_many(what, 1);
+    }
+
+    pub(crate) fn count_many(&mut self, what: &'static str, count: u64) {
+        if count > 0 {
+            *self.summary.happened.entry(what).or_default() += count;
+        }
     }
 
     pub(crate) fn after(&mut self, delay_ns: u64, event: Event) {
@@ -398,54 +296,54 @@ impl World {
         self.events.first_key_value().map(|((time_ns, _), _)| *time_ns)
     }
 
-    /// Lets the next event happen.
-    pub(crate) fn step(&mut self) -> Result<(), String> {
-        let Some(((time, _), event)) = self.events.pop_first() else { return Err("nothing happens any more".into()) };
-        self.time_ns = self.time_ns.max(time);
-        self.steps += u64::from(self.hosts.iter().any(|host| host.node.is_some()) && !self.work.needs_calm());
+    /// Lets the next event happen, and checks the result.
+    pub(crate) fn step(&mut self) -> Result<(), Violation> {
+        let ((time_ns, _), event) = self.events.pop_first().ok_or_else(|| Check::Liveness.fails("nothing happens"))?;
+        self.advance_clock(time_ns, &event)?;
         self.pass(event)?;
         // Checks read the logs of the nodes, and must not fail for lack of a descriptor.
         let waiting = wait_in_shortage();
-        self.compare_risen()?;
-        self.compare_leaders()?;
+        self.compare_risen().or_fail(Check::Durability)?;
+        self.compare_leaders().or_fail(Check::Replication)?;
         drop(waiting);
-        let outgoing = self.settle()?;
-        self.check_open_files()?;
+        let outgoing = self.answer().or_fail(Check::Responses)?;
+        self.check_open_files().or_fail(Check::OpenFiles)?;
         self.watch_reserves();
+        self.end_dead_nodes();
+        self.react_to_marks()?;
+        self.call_workers();
+        // Not those of a node that has just died: its connections are gone.
+        outgoing.into_iter().for_each(|(connection, frame)| self.send_answer(connection, frame));
+        if self.is_cluster() || self.is_mirrored {
+            self.post_letters();
+            self.accept_lost_ends().or_fail(Check::Durability)?;
+            self.end_more()?;
+        }
+        self.history.verdict()?;
+        let _waiting = wait_in_shortage();
+        self.check_nodes()
+    }
+
+    fn advance_clock(&mut self, time_ns: u64, event: &Event) -> Result<(), Violation> {
+        self.time_ns = self.time_ns.max(time_ns);
+        let second = self.time_ns / (1000 * MS);
+        self.load = (second, if self.load.0 == second { self.load.1 + 1 } else { 1 });
+        if self.load.1 > EVENTS_PER_SECOND_MAX {
+            return Err(Check::Spinning.fails(format_args!("{} events in one second, such as {event:?}", self.load.1)));
+        }
+        Ok(())
+    }
+
+    fn end_dead_nodes(&mut self) {
         for host in 0..self.hosts.len() {
             if let Some(death) = self.hosts[host].is_dead() {
                 self.die(host, death);
             }
         }
-        // Not those of a node that has just died: its connections are gone.
-        outgoing.into_iter().for_each(|(connection, frame)| self.send_answer(connection, frame));
-        if self.is_cluster() || self.options.mirrors {
-            self.post_letters();
-            self.operate_on()?;
-            self.accept_lost_ends()?;
-            self.end_more()?;
-        }
-        if let Some(violation) = self.history.violation() {
-            return Err(violation.to_owned());
-        }
-        let _waiting = wait_in_shortage();
-        if self.options.mirrors && !self.next_event.is_multiple_of(MIRROR_CHECK_INTERVAL) {
-            return Ok(());
-        }
-        self.checks.after_event(&mut self.hosts, &self.options)?;
-        self.run_health_checks()?;
-        if self.options.corruption.is_some() {
-            return self.check_intact_copies();
-        }
-        if let Some(image) = self.checks.newest_image() {
-            self.history.note_late_deletions(|name| image.topics.by_name(name).is_some());
-        }
-        self.check_copies()?;
-        self.check_in_sync()
     }
 
     /// Lets something happen, unless it is held up on its way.
-    pub(crate) fn pass(&mut self, event: Event) -> Result<(), String> {
+    pub(crate) fn pass(&mut self, event: Event) -> Result<(), Violation> {
         if !self.cuts.is_empty() && self.is_held_up(&event) {
             self.held.push(event);
             return Ok(());
@@ -453,10 +351,11 @@ impl World {
         self.happen(event)
     }
 
-    fn happen(&mut self, event: Event) -> Result<(), String> {
+    fn happen(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Connect { client, host } => self.connect(client, host),
             Event::Request { connection, frame } => {
+                self.trace.frame(&frame);
                 let from = self.connections.get(&connection).map(|connection| connection.from);
                 match from {
                     Some(End::Node { host, destination }) => self.trace.line(
@@ -469,7 +368,10 @@ impl World {
                     connection.receive(frame);
                 }
             }
-            Event::Answer { connection, to, frame } => self.arrive(connection, to, frame),
+            Event::Answer { connection, to, frame } => {
+                self.trace.frame(&frame);
+                self.arrive(connection, to, frame);
+            }
             Event::Lost { connection, to } => self.lose(connection, to),
             Event::Wake { client } => self.tell(client, Input::Timer),
             Event::Retry { client } => self.tell(client, Input::Retry),
@@ -494,13 +396,14 @@ impl World {
                 self.look_at_deadline(host, destination)
             }
             Event::Mend { from, to } => self.mend(from, to)?,
-            Event::Room { hosts } => hosts.for_each(|host| self.make_room(host)),
+            Event::Room { host } => self.make_room(host),
             Event::Leave { host, life } if life == self.hosts[host].life => self.leave(host)?,
             Event::Resume { host, life } if life == self.hosts[host].life => self.resume(host),
             Event::Descriptors { host } => self.end_shortage(host),
-            Event::Balance => self.balance()?,
+            Event::Balance => self.balance(),
             Event::MendStore { fault } => self.end_store_fault(fault),
-            Event::RackFault => self.rack_fault(),
+            Event::Agenda => self.advance_agenda()?,
+            Event::Fault { fault, host } => self.inject(&fault, &[host])?,
             Event::Call { .. } | Event::Deadline { .. } | Event::Leave { .. } | Event::Resume { .. } => {}
         }
         Ok(())
@@ -515,53 +418,28 @@ impl World {
             return;
         }
         if let Some((name, index, step)) = self.hosts[host].work(hand, self.time_ns) {
-            *self.worked.entry(name).or_default() += 1;
-            if self.is_cluster() {
-                self.note(format_args!("host {host}, {name}-{index}: {step:?}"));
-            } else {
-                self.note(format_args!("{name}-{index}: {step:?}"));
-            }
+            *self.summary.worked.entry(name).or_default() += 1;
+            self.note(format_args!("host {host}, {name}-{index}: {step:?}"));
         }
     }
 
-    /// What can be answered is, and what workers have to do becomes an event. Gives the answers that nodes send.
-    fn settle(&mut self) -> Result<Vec<(u64, Vec<u8>)>, String> {
-        let outgoing = self.answer()?;
-        self.call_workers();
-        Ok(outgoing)
-    }
-
+    /// Schedules the workers that have something to do.
     pub(crate) fn call_workers(&mut self) {
         for host in 0..self.hosts.len() {
-            for (hand, at_ns) in self.hosts[host].calls(self.time_ns, self.weather.sync_delay_us_max) {
+            for (hand, at_ns) in self.hosts[host].calls(self.time_ns, self.plan.scheduling_delay_us) {
                 self.at(at_ns, Event::Work { host, hand, at_ns });
             }
         }
     }
 
     /// Lets everything happen that happens within a while.
-    pub(crate) fn let_happen(&mut self, for_ns: u64) -> Result<(), String> {
+    pub(crate) fn let_happen(&mut self, for_ns: u64) -> Result<(), Violation> {
         let until = self.time_ns + for_ns;
         while self.events.first_key_value().is_some_and(|((time, _), _)| *time <= until) {
             self.step()?;
         }
         self.time_ns = until;
         Ok(())
-    }
-
-    /// Lets a node's workers do what is due within a while, and nothing else happen.
-    pub(crate) fn let_work(&mut self, for_ns: u64) {
-        let until = self.time_ns + for_ns;
-        loop {
-            self.call_workers();
-            let next = self.events.iter().find(|(_, event)| matches!(event, Event::Work { .. }));
-            let Some((&key, _)) = next.filter(|((time, _), _)| *time <= until) else { break };
-            self.time_ns = self.time_ns.max(key.0);
-            if let Some(Event::Work { host, hand, at_ns }) = self.events.remove(&key) {
-                self.work(host, hand, at_ns);
-            }
-        }
-        self.time_ns = until;
     }
 }
 

@@ -33,7 +33,7 @@ const QUICK_COMMANDS: &[&str] = &[
 ];
 
 /// The tests of `sim/tests/seeds.rs` that take the least time for what they cover.
-const FEW_SEEDS: &[&str] = &["nothing_acknowledged_is_lost", "a_cluster_loses_nothing", "a_seed_gives_the_same_run"];
+const FEW_SEEDS: &[&str] = &["the_first_seeds_pass", "a_plan_gives_the_same_run"];
 
 /// Runs the executables of the current check.
 pub(super) fn run(cx: &mut Context) -> Result<()> {

@@ -15,13 +15,15 @@ use protocol::{
 use storage::disk::{Disk, Open};
 
 use crate::{
-    host::{Death, Host, true_time},
+    host::{Host, true_time},
+    outcome::{Check, Checked, Violation},
+    plan::{Death, Topic},
     store::Trouble,
-    world::{Event, REST_NS, World, set_up::answer},
+    world::{Event, RECOVERY_NS, World, requests::answer},
 };
 
 /// The topic. It keeps as little as possible on the disks.
-pub(crate) const BACKLOG: &str = "backlog";
+const BACKLOG: &str = "backlog";
 
 /// A record fills any segment.
 const RECORD_BYTES: usize = 21_000;
@@ -37,17 +39,28 @@ const REFUSED: [ErrorCode; 2] = [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NOT_
 
 impl World {
     /// See the [module](self).
-    pub(crate) fn check_backlog(&mut self) -> Result<(), String> {
-        // A command that moves replicas needs room.
-        let may = self.options.full_disks && !self.options.moves;
-        let Some(store) = self.store.clone().filter(|_| may && self.faults.u8(..3) == 0) else { return Ok(()) };
+    pub(crate) fn check_backlog(&mut self) -> Result<(), Violation> {
+        let Some(store) = self.store.clone().filter(|_| self.plan.final_backlog) else { return Ok(()) };
+        let rng = &mut self.streams.stream("backlog");
         self.note(format_args!("the store goes away, and the disks get full"));
         self.count("backlogs on full disks");
         // The ends of earlier faults would end these, too.
         drop(self.take_events(|event| matches!(event, Event::Room { .. } | Event::MendStore { .. })));
-        let topic = self.create_topic(BACKLOG, 2, "power-loss", "delete")?;
-        self.history.topics[topic].is_going = true;
-        let id = self.history.topics[topic].id;
+        let configs = [
+            ("milena.durability", "power-loss"),
+            ("internal.segment.bytes", "1500"),
+            ("remote.storage.enable", "true"),
+            ("local.retention.bytes", "0"),
+        ];
+        let replicas =
+            |first| self.nodes.iter().cycle().skip(first).take(self.nodes.len().min(3)).map(|id| id.0).collect();
+        self.create_topics(&[Topic {
+            name: BACKLOG.to_owned(),
+            replicas: vec![replicas(0), replicas(1)],
+            ledger: false,
+            configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        }])?;
+        let id = self.history.topics.last().expect("it was just created").id;
         self.history.the_store_failed = true;
         store.suffer(Trouble::Refuses);
         for partition in (0..RECORDS).flat_map(|_| 0..2) {
@@ -57,13 +70,13 @@ impl World {
         self.history.a_disk_was_full = true;
         self.hosts.iter_mut().for_each(Host::fill_to_reserve);
         self.wait_until("producers are refused", |world| world.produce_backlog(id, 0, &REFUSED))?;
-        if self.faults.bool() {
-            let host = self.faults.usize(..self.hosts.len());
+        if rng.bool() {
+            let host = rng.usize(..self.hosts.len());
             self.die(host, Death::Kill);
             self.start(host)?;
         }
 
-        if self.faults.bool() {
+        if rng.bool() {
             self.note(format_args!("the store is back, but not for {BACKLOG}-0"));
             store.suffer(Trouble::RefusesPartitions(vec![format!("{BACKLOG}-0-{id}")]));
             self.wait_until("the other partition leaves the full disks", |world| Ok(world.has_left(1)))?;
@@ -75,13 +88,17 @@ impl World {
         Ok(())
     }
 
-    fn wait_until(&mut self, what: &str, is_true: impl Fn(&mut Self) -> Result<bool, String>) -> Result<(), String> {
-        let until = self.time_ns + REST_NS;
+    fn wait_until(
+        &mut self,
+        what: &str,
+        is_true: impl Fn(&mut Self) -> Result<bool, Violation>,
+    ) -> Result<(), Violation> {
+        let until = self.time_ns + RECOVERY_NS;
         while !is_true(self)? {
             if self.time_ns > until {
                 let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
                 let failures: Vec<_> = nodes.map(|node| node.remote.activity.failure()).collect();
-                return Err(format!("timed out waiting until {what}; the nodes say {failures:?}"));
+                return Err(Check::Liveness.fails(format_args!("timed out until {what}; the nodes say {failures:?}")));
             }
             self.call_workers();
             self.let_happen(100_000_000)?;
@@ -90,7 +107,7 @@ impl World {
     }
 
     /// Sends a record to the leader of a partition. Returns whether it answers with one of these codes.
-    fn produce_backlog(&mut self, id: Uuid, index: i32, expected: &[ErrorCode]) -> Result<bool, String> {
+    fn produce_backlog(&mut self, id: Uuid, index: i32, expected: &[ErrorCode]) -> Result<bool, Violation> {
         let leads = |host: &Host| {
             let image = host.node.as_ref()?.image();
             Some(image.topics.by_id(id)?.partitions.get(&index)?.leader? == host.id())
@@ -102,7 +119,8 @@ impl World {
         let topic_data = vec![TopicProduceData { name: BACKLOG.into(), partition_data, ..Default::default() }];
         let request = ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() };
         let frame = self.ask(host, &request, 9)?;
-        let code = answer::<ProduceRequest<'_>>(&frame, 9)?.responses[0].partition_responses[0].error_code;
+        let response = answer::<ProduceRequest<'_>>(&frame, 9).or_fail(Check::Responses)?;
+        let code = response.responses[0].partition_responses[0].error_code;
         self.note(format_args!("a record for {BACKLOG}-{index} gets {code:?}"));
         Ok(expected.contains(&code))
     }

@@ -13,7 +13,7 @@ use coordinator::{group::GroupCoordinator, share_state::ShareCoordinator, transa
 use coordinator_runtime::{CoordinatorKind, CoordinatorRuntime};
 use protocol::{
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, Uuid},
 };
 
 use crate::world::World;
@@ -40,11 +40,20 @@ impl<C> Default for Shadows<C> {
 }
 
 impl<C: CoordinatorKind + Debug> Shadows<C> {
-    fn check(&mut self, host: usize, coordinators: &CoordinatorRuntime<C>, a_disk_failed: bool) -> Result<(), String> {
+    fn check(
+        &mut self,
+        host: usize,
+        coordinators: &CoordinatorRuntime<C>,
+        a_disk_failed: bool,
+        corrupted: &[Uuid],
+    ) -> Result<(), String> {
         let (mut problem, mut seen) = (None, Vec::new());
         coordinators.each(|partition, core, end| {
             // What has failed will be given up.
             if problem.is_some() || partition.is_offline() || partition.dir().is_some_and(|dir| dir.is_offline()) {
+                return;
+            }
+            if corrupted.contains(&partition.topic_id()) {
                 return;
             }
             let key = (host, partition.index());
@@ -104,10 +113,16 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    pub(super) fn check(&mut self, host: usize, node: &Node, a_disk_failed: bool) -> Result<(), String> {
-        self.groups.check(host, &node.coordinators.groups.runtime, a_disk_failed)?;
-        self.transactions.check(host, &node.coordinators.transactions.runtime, a_disk_failed)?;
-        self.shares.check(host, &node.coordinators.share_state, a_disk_failed)?;
+    pub(super) fn check(
+        &mut self,
+        host: usize,
+        node: &Node,
+        a_disk_failed: bool,
+        corrupted: &[Uuid],
+    ) -> Result<(), String> {
+        self.groups.check(host, &node.coordinators.groups.runtime, a_disk_failed, corrupted)?;
+        self.transactions.check(host, &node.coordinators.transactions.runtime, a_disk_failed, corrupted)?;
+        self.shares.check(host, &node.coordinators.share_state, a_disk_failed, corrupted)?;
         let (mut problem, mut epochs) = (None, SortedMap::new());
         node.coordinators.groups.runtime.each(|partition, core, _| {
             let key = (host, partition.index());

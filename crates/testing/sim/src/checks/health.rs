@@ -2,7 +2,7 @@
 //!
 //! Without corruption, no fault deletes a file under a running node, so any such report is wrong, as is any attempt to
 //! restore `meta.properties`. The checks run between events instead of being events: they have no side effects, so
-//! they should neither use up the steps of a run nor change its schedule.
+//! they should not change the schedule of a run.
 
 use broker::{
     node::Node,
@@ -50,14 +50,14 @@ impl World {
                 continue;
             }
             // With corruption, each fault must be of a replica that was corrupted: see `intact`.
-            let is_healthy = self.options.corruption.is_none();
+            let is_healthy = !self.history.ledger.was_corrupted;
             if is_healthy && host.disk.changes() != changes {
                 return Err(format!("host {i}: a health check wrote to the disk: {names:?}"));
             }
             if let Some(fault) = false_alarm(host, node, now.mono, is_healthy) {
                 return Err(format!("host {i}: a health check reports a fault that was not injected: {fault}"));
             }
-            names.into_iter().for_each(|name| *self.worked.entry(name).or_default() += 1);
+            names.into_iter().for_each(|name| *self.summary.worked.entry(name).or_default() += 1);
         }
         Ok(())
     }

@@ -1,21 +1,22 @@
-//! What must be true after each event of a run with corruption.
+//! What must be true of the logs in the ledger after each event.
 //!
 //! - Every [required](crate::history::CommittedLog::is_required) record is intact on some disk or in the remote store.
-//! - No log starts after a required record, and no partition or log directory is offline.
+//! - No log starts after a required record, and nothing is offline unless its disk has failed.
 //! - Only a replica whose files were corrupted reports a hole.
 
 use std::{
     ops::Range,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use metadata::topic_name::REMOTE_LOG_METADATA;
-use protocol::types::{LeaderEpoch, Offset};
+use metadata::{image::PartitionImage, topic_name::REMOTE_LOG_METADATA};
+use protocol::types::{BrokerId, LeaderEpoch, Offset};
 use replica_manager::Partition;
 
 use crate::{
     history::{Hole, Topic},
-    host::Look,
+    host::{Look, host_of},
     segments::overlap,
     settings::ARCHIVE,
     store::COPIES,
@@ -24,18 +25,28 @@ use crate::{
 
 impl World {
     pub(crate) fn check_intact_copies(&mut self) -> Result<(), String> {
+        if self.replicas.is_empty() {
+            return Ok(());
+        }
+        let fastest = self.hosts.iter().map(|host| host.now(self.time_ns).wall).max().unwrap_or_default();
+        self.history.ledger.logs.iter_mut().for_each(|log| log.expire(fastest));
         let changed = self.scan_disks();
         for host in 0..self.hosts.len() {
             let has_changed = self.hosts[host].has_changed_since(Look::Intact);
             let Some(node) = self.hosts[host].node.clone().filter(|_| has_changed) else { continue };
-            if let Some(dir) = node.replicas.dirs.all().find(|dir| dir.is_offline()) {
+            let a_disk_failed = self.hosts[host].a_disk_failed;
+            if let Some(dir) = node.replicas.dirs.all().find(|dir| dir.is_offline() && !a_disk_failed) {
                 return Err(format!("host {host}: the log directory {} is offline", dir.log_dir.path().display()));
             }
             for log in 0..self.replicas.len() {
-                let topic = node.replicas.topics.by_id(self.topic_of(log).id);
-                if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(0)) {
-                    let checked = self.check_replica(host, log, partition);
-                    checked.map_err(|problem| format!("host {host}, {partition:?}: {problem}"))?;
+                match self.partition_on(host, log) {
+                    Some(partition) if partition.is_offline() && a_disk_failed => {}
+                    Some(partition) => {
+                        let checked = self.check_replica(host, log, &partition);
+                        checked.map_err(|problem| format!("host {host}, {partition:?}: {problem}"))?;
+                    }
+                    None if node.is_up() => self.set_holes(host, log, Vec::new()),
+                    None => {}
                 }
             }
         }
@@ -46,16 +57,45 @@ impl World {
         &self.history.topics[self.history.ledger.logs[log].topic]
     }
 
+    /// The replica of a log that a running node has.
+    pub(crate) fn partition_on(&self, host: usize, log: usize) -> Option<Arc<Partition>> {
+        let topic = self.hosts[host].node.as_ref()?.replicas.topics.by_id(self.topic_of(log).id)?;
+        topic.partition(self.history.ledger.logs[log].partition as i32).cloned()
+    }
+
+    /// The hosts to which a log is assigned.
+    pub(crate) fn assigned_hosts(&self, log: usize) -> Vec<usize> {
+        self.hosts_of(log, |_, _| true)
+    }
+
+    /// Those of them that keep it, whether a reassignment completes or is canceled.
+    pub(crate) fn lasting_hosts(&self, log: usize) -> Vec<usize> {
+        self.hosts_of(log, |placed, id| !placed.adding_replicas.contains(id) && !placed.removing_replicas.contains(id))
+    }
+
+    fn hosts_of(&self, log: usize, is_wanted: impl Fn(&PartitionImage, &BrokerId) -> bool) -> Vec<usize> {
+        if !self.is_cluster() {
+            return vec![0];
+        }
+        let topic = self.checks.newest_image().and_then(|image| image.topics.by_id(self.topic_of(log).id));
+        let placed = topic.and_then(|topic| topic.partitions.get(&(self.history.ledger.logs[log].partition as i32)));
+        let Some(placed) = placed else { return Vec::new() };
+        placed.replicas.iter().filter(|id| is_wanted(placed, id)).map(|id| host_of(*id)).collect()
+    }
+
     /// Reads the segment files that have changed. Returns their logs.
     pub(crate) fn scan_disks(&mut self) -> Vec<usize> {
         let mut changed = Vec::new();
         for (i, host) in self.hosts.iter().enumerate() {
             let paths = host.disk.take_changed_paths();
             for (log, committed) in self.history.ledger.logs.iter().enumerate() {
-                if may_affect(paths.as_deref(), &committed.name) {
+                if may_affect(paths.as_deref(), &committed.dir_name) {
+                    let assigned = self.assigned_hosts(log);
                     let replica = &mut self.replicas[log].hosts[i];
                     replica.scan(&host.disk, &host.config.log_dirs, committed, self.time_ns);
-                    self.trace.detail(self.time_ns, format_args!("host {i} stores {}-0 as {replica}", committed.name));
+                    // If it is assigned to this host again, it starts empty.
+                    replica.has_lost_end |= replica.dir.is_none() && !assigned.is_empty() && !assigned.contains(&i);
+                    self.trace.line(self.time_ns, format_args!("host {i} stores {} as {replica}", committed.dir_name));
                     changed.push(log);
                 }
             }
@@ -64,7 +104,7 @@ impl World {
             let paths = store.disk.take_changed_paths();
             for (log, committed) in self.history.ledger.logs.iter().enumerate() {
                 if committed.is_tiered && paths.as_ref().is_none_or(|paths| !paths.is_empty()) {
-                    let name = format!("{}-0-{}", committed.name, self.history.topics[committed.topic].id);
+                    let name = format!("{}-{}", committed.dir_name, self.history.topics[committed.topic].id);
                     self.replicas[log].store.scan_store(&store.disk, &Path::new(ARCHIVE).join(COPIES).join(name));
                     changed.push(log);
                 }
@@ -92,7 +132,7 @@ impl World {
         let is_gone =
             |offset: i64| !is_present[offset as usize] && committed.is_required(offset) && !is_in_journal(offset);
         match (0..committed.end()).find(|offset| is_gone(*offset)) {
-            Some(offset) => Err(format!("{}-0: the last intact copy of offset {offset} is gone", committed.name)),
+            Some(offset) => Err(format!("{}: the last intact copy of offset {offset} is gone", committed.dir_name)),
             None => Ok(()),
         }
     }
@@ -151,11 +191,11 @@ impl World {
             }
             let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };
             committed.commit(&batch)?;
-            let topic = committed.topic;
+            let (topic, index) = (committed.topic, committed.partition);
             if self.history.lanes.iter().any(|lane| lane.topic == topic) {
                 // This finds duplicates, which a replica writes if corruption has made it forget a producer.
                 for record in batch.records(batch.body()).flatten() {
-                    self.history.was_read(topic, 0, record.offset.0, record.value.unwrap_or_default());
+                    self.history.was_read(topic, index, record.offset.0, record.value.unwrap_or_default());
                 }
             }
         }
@@ -168,10 +208,10 @@ impl World {
         if holes == replica.holes {
             return Ok(());
         }
-        if let Some(hole) = damage.first().filter(|_| !replica.was_corrupted) {
+        if let Some(hole) = damage.first().filter(|_| !replica.was_corrupted && !self.hosts[host].a_disk_failed) {
             return Err(format!("no file was corrupted, but it reports that {hole}"));
         }
-        let before = std::mem::replace(&mut replica.holes, holes.clone());
+        let before = replica.holes.clone();
         let is_gone = |old: &&Range<i64>| !holes.iter().any(|hole| overlap(old, hole));
         for hole in before.iter().filter(is_gone) {
             let committed = &self.history.ledger.logs[log];
@@ -179,18 +219,23 @@ impl World {
             self.count(if is_lost { "holes closed that may have lost records" } else { "holes repaired" });
         }
         self.note(format_args!("host {host}, {partition:?} has the holes {holes:?}"));
+        self.set_holes(host, log, holes);
+        Ok(())
+    }
+
+    pub(crate) fn set_holes(&mut self, host: usize, log: usize, holes: Vec<Range<i64>>) {
+        self.replicas[log].hosts[host].holes.clone_from(&holes);
         let broker = self.hosts[host].id();
         let reported = &mut self.history.ledger.holes;
         reported.retain(|hole| (hole.broker, hole.log) != (broker, log));
         reported.extend(holes.into_iter().map(|offsets| Hole { broker, log, offsets }));
-        Ok(())
     }
 }
 
-/// Whether these changes of a disk may have changed the segments of a topic. `None` stands for any change.
-fn may_affect(paths: Option<&[PathBuf]>, topic: &str) -> bool {
+/// Whether these changes of a disk may have changed the segments of a partition. `None` stands for any change.
+fn may_affect(paths: Option<&[PathBuf]>, dir_name: &str) -> bool {
     paths.is_none_or(|paths| {
-        paths.iter().filter_map(|path| path.to_str()?.split_once(topic)).any(|(_, rest)| {
+        paths.iter().filter_map(|path| path.to_str()?.split_once(dir_name)).any(|(_, rest)| {
             let file = rest.split_once('/');
             file.is_none_or(|(_, name)| name.contains(".log"))
         })

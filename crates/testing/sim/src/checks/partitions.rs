@@ -16,10 +16,16 @@ pub(super) struct Partitions {
 
 impl Partitions {
     /// `a_disk_failed`: what its disk cannot read counts as damaged.
-    pub(super) fn check(&mut self, host: usize, node: &Node, a_disk_failed: bool) -> Result<(), String> {
+    pub(super) fn check(
+        &mut self,
+        host: usize,
+        node: &Node,
+        a_disk_failed: bool,
+        corrupted: &[Uuid],
+    ) -> Result<(), String> {
         for partition in node.replicas.topics.partitions() {
             let (start, end, high_watermark) = (partition.log_start(), partition.log_end(), partition.high_watermark());
-            if partition.dir().is_some_and(|dir| dir.is_offline()) {
+            if partition.dir().is_some_and(|dir| dir.is_offline()) || corrupted.contains(&partition.topic_id()) {
                 continue;
             }
             // A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.

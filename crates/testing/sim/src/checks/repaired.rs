@@ -1,5 +1,5 @@
-//! What must be true at the end of a run with corruption: every replica has all required records and no corrupt byte,
-//! reports no fault, and gives a consumer exactly what was committed.
+//! What must be true of the logs in the ledger at the end of a run: every replica has all required records and no
+//! corrupt byte, reports no fault, and gives a consumer exactly what was committed.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use protocol::{
 
 use crate::{
     clients::verifier::{FETCH, LIST_OFFSETS, Lookup, Read},
-    world::{World, set_up::answer},
+    outcome::{Check, Checked, Violation},
+    world::{World, requests::answer},
 };
 
 /// How long a repaired replica may return nothing: a follower learns the high watermark with its next fetch.
@@ -24,11 +25,11 @@ impl World {
     pub(crate) fn unrepaired(&mut self) -> Option<String> {
         for log in 0..self.replicas.len() {
             self.replicas[log].compare(&self.history.ledger.logs[log]);
-            for host in 0..self.hosts.len() {
+            for host in self.assigned_hosts(log) {
                 let holes = &self.replicas[log].hosts[host].holes;
                 let reported = (!holes.is_empty()).then(|| format!("it reports the holes {holes:?}"));
                 if let Some(flaw) = reported.or_else(|| self.flaw(host, log)).or_else(|| self.stale_index(host, log)) {
-                    return Some(format!("host {host}, {}-0: {flaw}", self.topic_of(log).name));
+                    return Some(format!("host {host}, {}: {flaw}", self.history.ledger.logs[log].dir_name));
                 }
             }
         }
@@ -79,30 +80,35 @@ impl World {
     }
 
     /// Reads every log from each of its replicas, and looks up some timestamps.
-    pub(crate) fn read_all_replicas(&mut self) -> Result<(), String> {
+    pub(crate) fn read_all_replicas(&mut self) -> Result<(), Violation> {
         for log in 0..self.replicas.len() {
-            for host in 0..self.hosts.len() {
+            for host in self.assigned_hosts(log) {
                 let read = self.read_replica(host, log).and_then(|()| self.look_up_timestamps(host, log));
-                read.map_err(|problem| format!("host {host}, {}-0, at the end: {problem}", self.topic_of(log).name))?;
+                let name = &self.history.ledger.logs[log].dir_name;
+                read.map_err(|violation| violation.within(format_args!("host {host}, {name}, at the end")))?;
             }
         }
         Ok(())
     }
 
-    fn read_replica(&mut self, host: usize, log: usize) -> Result<(), String> {
+    fn read_replica(&mut self, host: usize, log: usize) -> Result<(), Violation> {
         let committed = &self.history.ledger.logs[log];
         let (mut offset, end) = (committed.trim_requested, committed.end());
         let mut progress_ns = self.time_ns;
         // Compaction and discarded offsets may leave nothing at the end of a log.
         while (offset..end).any(|offset| self.history.ledger.logs[log].is_required(offset)) {
+            // Retention goes on.
+            offset = offset.max(self.history.ledger.logs[log].trim_requested);
             let read = Read { offset, is_read_committed: true, max_bytes: 1 << 20 };
             let frame = self.ask(host, &read.request(&self.history.ledger.logs[log]), FETCH)?;
-            let response = answer::<FetchRequest<'_>>(&frame, FETCH)?;
-            let next = read.check(&response, log, &self.history)?;
+            let response = answer::<FetchRequest<'_>>(&frame, FETCH).or_fail(Check::Responses)?;
+            let next = read.check(&response, log, &self.history).or_fail(Check::Reads)?;
             if next > offset {
                 (offset, progress_ns) = (next, self.time_ns);
             } else if self.time_ns > progress_ns + STALL_NS {
-                return Err(format!("a consumer is stuck at {offset}, before {end}: {response:?}"));
+                return Err(
+                    Check::Liveness.fails(format_args!("a consumer is stuck at {offset} of {end}: {response:?}"))
+                );
             } else {
                 self.let_happen(50_000_000)?;
             }
@@ -110,15 +116,17 @@ impl World {
         Ok(())
     }
 
-    fn look_up_timestamps(&mut self, host: usize, log: usize) -> Result<(), String> {
-        let topic = self.hosts[host].node.as_ref().and_then(|node| node.replicas.topics.by_id(self.topic_of(log).id));
-        let leads = topic.and_then(|topic| topic.partition(0)?.check_leader(LeaderEpoch::NONE).ok()).is_some();
+    fn look_up_timestamps(&mut self, host: usize, log: usize) -> Result<(), Violation> {
+        let leads =
+            self.partition_on(host, log).is_some_and(|it| it.is_open() && it.check_leader(LeaderEpoch::NONE).is_ok());
+        let rng = &mut self.streams.stream("lookups");
         for _ in 0..if leads { LOOKUPS } else { 0 } {
             let committed = &self.history.ledger.logs[log];
-            let Some(lookup) = Lookup::draw(committed, &mut self.faults) else { break };
+            let Some(lookup) = Lookup::draw(committed, rng) else { break };
             let request = lookup.request(committed);
             let frame = self.ask(host, &request, LIST_OFFSETS)?;
-            lookup.check(&answer::<ListOffsetsRequest<'_>>(&frame, LIST_OFFSETS)?, log, &self.history)?;
+            let response = answer::<ListOffsetsRequest<'_>>(&frame, LIST_OFFSETS).or_fail(Check::Responses)?;
+            lookup.check(&response, log, &self.history).or_fail(Check::Reads)?;
         }
         Ok(())
     }

@@ -18,7 +18,8 @@ use protocol::{
 use super::restarted::look;
 use crate::{
     history::{Records, Seen},
-    host::{Death, Host, Look, host_of},
+    host::{Host, Look, host_of},
+    plan::Death,
     world::World,
 };
 
@@ -37,7 +38,7 @@ impl World {
     /// The partitions of topics with several replicas, by the indexes that the history has.
     fn replicated(&self) -> Vec<(usize, usize)> {
         let topics = self.history.topics.iter().enumerate();
-        let topics = topics.filter(|(_, topic)| topic.min_isr.is_some() && !topic.is_going);
+        let topics = topics.filter(|(_, topic)| topic.is_replicated && !topic.skips_record_checks);
         topics.flat_map(|(i, topic)| (0..topic.partitions.len()).map(move |p| (i, p))).collect()
     }
 
@@ -130,7 +131,7 @@ impl World {
                 self.history.topics[i].partitions[p].lost_power(host);
             }
             let Some(image) = self.checks.quorum.newest().map(Arc::clone) else { return };
-            for (i, topic) in self.history.topics.iter().enumerate().filter(|(_, topic)| topic.min_isr.is_none()) {
+            for (i, topic) in self.history.topics.iter().enumerate().filter(|(_, topic)| !topic.is_replicated) {
                 for (p, one) in image.topics.by_id(topic.id).iter().flat_map(|topic| topic.partitions.iter()) {
                     let trusted = one.isr.iter().chain(&one.eligible_leader_replicas);
                     // After an unclean stop, the only replica with all records is just the last known one.
@@ -219,7 +220,7 @@ impl World {
         let Some(image) = self.checks.quorum.newest() else { return Ok(()) };
         for (i, p) in self.replicated() {
             let topic = &self.history.topics[i];
-            if !topic.is_power_loss && self.options.power_cuts {
+            if !topic.is_power_loss && self.has_power_cuts {
                 // A host that lost its power may have less, until the metadata say so.
                 continue;
             }

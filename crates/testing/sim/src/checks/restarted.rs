@@ -6,7 +6,8 @@ use replica_manager::Partition;
 
 use crate::{
     history::{Seen, value_of},
-    host::{Death, host_of},
+    host::{collect_marks, host_of},
+    plan::Death,
     world::World,
 };
 
@@ -39,7 +40,7 @@ impl World {
         let Some(node) = one.node.clone().filter(|_| one.is_compared && one.is_dead().is_none()) else { return Ok(()) };
         for (i, p) in self.checks.leaders.without_power.iter().copied().collect::<Vec<_>>() {
             let known = &self.history.topics[i];
-            let topic = node.replicas.topics.by_id(known.id).filter(|_| !known.is_going);
+            let topic = node.replicas.topics.by_id(known.id).filter(|_| !known.skips_record_checks);
             if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(p as i32))
                 && partition.is_open()
                 && partition.check_leader(LeaderEpoch::NONE).is_ok()
@@ -50,39 +51,34 @@ impl World {
         Ok(())
     }
 
-    /// Compares what a node has, right after its start, with what the clients know.
-    pub(crate) fn compare(&mut self, host: usize) -> Result<(), String> {
-        if self.options.mirrors {
-            // The history is empty: `mirrors::ledger` tracks the topic.
+    /// Compares topics and configs. `ended`: no change can be in progress, because all nodes have restarted.
+    pub(crate) fn compare_metadata(&mut self, host: usize, ended: bool) -> Result<(), String> {
+        if self.is_mirrored {
+            // The history does not know the topic: `mirrors::ledger` tracks it.
             return Ok(());
         }
-        self.compare_metadata(host)?;
-        self.compare_logs(host)
-    }
-
-    /// Compares topics and settings. Whatever was in doubt must have ended.
-    pub(crate) fn compare_metadata(&mut self, host: usize) -> Result<(), String> {
         let node = self.hosts[host].node.clone().ok_or("there is no node")?;
         let image = node.image();
         let there = image.topics.iter().map(|topic| (topic.name.to_string(), topic.id)).collect();
-        self.history.facts.compare_topics(&there, true)?;
+        self.history.facts.compare_topics(&there, ended)?;
         for topic in image.topics.iter() {
             let overrides = image.configs.topic(&topic.name).map(|set| Overrides::clone(set)).unwrap_or_default();
             let set = overrides.get("max.message.bytes").map(|value| value.to_string());
             let value = set.map_or(Ok(1_048_588), |value| value.parse()).map_err(|error| format!("{error}"))?;
-            self.history.facts.compare_setting(&topic.name, value, true)?;
+            self.history.facts.compare_setting(&topic.name, value, ended)?;
         }
         Ok(())
     }
 
-    fn compare_logs(&mut self, host: usize) -> Result<(), String> {
+    /// Compares what a node has, right after its start, with what the clients know.
+    pub(crate) fn compare_logs(&mut self, host: usize) -> Result<(), String> {
         let node = self.hosts[host].node.clone().ok_or("there is no node")?;
         let power = std::mem::replace(&mut self.hosts[host].worst, Death::Stop) == Death::PowerCut;
         let has_other_disk = std::mem::take(&mut self.hosts[host].has_other_disk);
         let image = node.image();
         for i in 0..self.history.topics.len() {
             // Those with several replicas are looked at when somebody leads them.
-            if self.history.topics[i].is_going || self.history.topics[i].min_isr.is_some() {
+            if self.history.topics[i].skips_record_checks || self.history.topics[i].is_replicated {
                 continue;
             }
             let id = self.history.topics[i].id;
@@ -120,7 +116,9 @@ impl World {
                     self.note(format_args!("{}-{p} is left to another replica: {one:?}", topic.name));
                     continue;
                 }
-                let Some(partition) = topic.partition(p as i32).filter(|partition| partition.open()) else {
+                let Some(partition) =
+                    topic.partition(p as i32).filter(|it| collect_marks(&mut self.hosts[host].marks, || it.open()))
+                else {
                     if topic.partition(p as i32).is_some_and(|partition| partition.needs_space()) {
                         self.hosts[host].to_compare.push((i, p, power));
                         continue;
@@ -133,15 +131,18 @@ impl World {
                 self.compare_log(host, (i, p), partition, power)?;
             }
         }
-        self.history.violation().map_or(Ok(()), |violation| Err(violation.to_owned()))
+        Ok(())
     }
 
     /// Compares the logs that could not be opened before, because the disk was full, and are open now.
     fn compare_late(&mut self, host: usize) -> Result<(), String> {
         let Some(node) = self.hosts[host].node.clone() else { return Ok(()) };
         for (i, p, power) in std::mem::take(&mut self.hosts[host].to_compare) {
-            let topic =
-                node.replicas.topics.by_id(self.history.topics[i].id).filter(|_| !self.history.topics[i].is_going);
+            let topic = node
+                .replicas
+                .topics
+                .by_id(self.history.topics[i].id)
+                .filter(|_| !self.history.topics[i].skips_record_checks);
             match topic.as_ref().and_then(|topic| topic.partition(p as i32)) {
                 Some(partition) if partition.is_open() => self.compare_log(host, (i, p), partition, power)?,
                 Some(partition) if partition.needs_space() => self.hosts[host].to_compare.push((i, p, power)),

@@ -15,9 +15,10 @@ use storage::disk::{Disk, FaultDisk, read_file};
 
 use crate::{
     host::{Host, Look},
+    outcome::{Check, Checked, Violation},
     settings::ARCHIVE,
     store::COPIES,
-    world::{World, set_up::answer},
+    world::{World, requests::answer},
 };
 
 /// More than any batch in the simulator has.
@@ -37,7 +38,7 @@ pub(super) struct Tiers {
 
 impl World {
     /// What is missing on a disk must be in the store, even if that loses its power now.
-    pub(crate) fn check_copies(&mut self) -> Result<(), String> {
+    pub(crate) fn check_copies(&mut self, corrupted: &[Uuid]) -> Result<(), String> {
         let Some(store) = &self.store else { return Ok(()) };
         let losses = store.losses();
         let Tiers { starts, checked } = &mut self.checks.tiers;
@@ -45,7 +46,7 @@ impl World {
         for (i, host) in self.hosts.iter_mut().enumerate() {
             let has_changed = host.has_changed_since(Look::Store);
             let Some(node) = host.node.as_ref().filter(|_| has_changed && host.is_dead().is_none()) else { continue };
-            for partition in node.replicas.topics.partitions().iter().filter(|partition| partition.is_open()) {
+            for partition in node.replicas.topics.partitions().iter().filter(|it| !corrupted.contains(&it.topic_id())) {
                 let (topic, index) = partition.key();
                 let start = starts.entry((topic, index)).or_default();
                 *start = partition.log_start().max(*start);
@@ -71,20 +72,20 @@ impl World {
     }
 
     /// Reads all topics from their starts to their ends. Only where no faults are.
-    pub(crate) fn read_all_again(&mut self) -> Result<(), String> {
+    pub(crate) fn read_all_again(&mut self) -> Result<(), Violation> {
         for topic in 0..self.history.topics.len() {
             for partition in 0..self.history.topics[topic].partitions.len() {
-                if !self.history.topics[topic].is_going {
+                if !self.history.topics[topic].skips_record_checks {
                     let name = self.history.topics[topic].name.clone();
                     let read = self.read_again(topic, partition);
-                    read.map_err(|problem| format!("{name}-{partition}, read to its end: {problem}"))?;
+                    read.map_err(|violation| violation.within(format_args!("{name}-{partition}, read to its end")))?;
                 }
             }
         }
-        self.history.violation().map_or(Ok(()), |violation| Err(violation.to_owned()))
+        Ok(())
     }
 
-    fn read_again(&mut self, topic: usize, partition: usize) -> Result<(), String> {
+    fn read_again(&mut self, topic: usize, partition: usize) -> Result<(), Violation> {
         let (id, name) = (self.history.topics[topic].id, self.history.topics[topic].name.clone());
         let leads = |host: &Host| {
             let image = host.node.as_ref()?.image();
@@ -92,7 +93,7 @@ impl World {
             Some(leader? == host.id())
         };
         let Some(at) = self.hosts.iter().position(|host| leads(host) == Some(true)) else { return Ok(()) };
-        let node = self.hosts[at].node.clone().ok_or("there is no node")?;
+        let Some(node) = self.hosts[at].node.clone() else { return Ok(()) };
         let held = node.replicas.topics.by_id(id).and_then(|topic| topic.partition(partition as i32).cloned());
         let Some(held) = held.filter(|held| held.is_open()) else { return Ok(()) };
         let (mut position, end) = (held.log_start().0, held.high_watermark().0);
@@ -109,34 +110,39 @@ impl World {
             let request =
                 FetchRequest { max_wait_ms: 100, min_bytes: 1, max_bytes: 5_000, topics, ..Default::default() };
             let frame = self.ask(at, &request, 12)?;
-            let answer = answer::<FetchRequest<'_>>(&frame, 12)?;
-            let data = answer.responses.first().and_then(|topic| topic.partitions.first()).ok_or("no answer")?;
-            if data.error_code != ErrorCode::NONE {
-                return Err(format!("at {position}: {:?}", data.error_code));
-            }
-            let mut rest = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
-            let before = position;
-            while let Ok(Some((batch, behind))) = next_batch(rest) {
-                rest = behind;
-                let body = batch.decompress(DECOMPRESSED_MAX).map_err(|error| format!("{error:?}"))?;
-                for record in batch.records(&body) {
-                    let record = record.map_err(|error| format!("{error:?}"))?;
-                    if record.offset.0 < position {
-                        continue;
-                    }
-                    if record.offset.0 > position {
-                        return Err(format!("{} follows after {position}", record.offset));
-                    }
-                    self.history.was_read(topic, partition, position, record.value.unwrap_or_default());
-                    position += 1;
-                }
-            }
-            waited = if position > before { 0 } else { waited + 1 };
+            let next = self.take_records(&frame, topic, partition, position).or_fail(Check::Reads)?;
+            (waited, position) = (if next > position { 0 } else { waited + 1 }, next);
             if waited > EMPTY_FETCHES_MAX {
-                return Err(format!("nothing comes at {position}, before the end {end}"));
+                return Err(Check::Liveness.fails(format_args!("nothing comes at {position}, before the end {end}")));
             }
         }
         Ok(())
+    }
+
+    /// Adds the records of a response to the history. Returns the next position.
+    fn take_records(&mut self, frame: &[u8], topic: usize, partition: usize, mut position: i64) -> Result<i64, String> {
+        let answer = answer::<FetchRequest<'_>>(frame, 12)?;
+        let data = answer.responses.first().and_then(|topic| topic.partitions.first()).ok_or("no answer")?;
+        if data.error_code != ErrorCode::NONE {
+            return Err(format!("at {position}: {:?}", data.error_code));
+        }
+        let mut rest = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
+        while let Ok(Some((batch, behind))) = next_batch(rest) {
+            rest = behind;
+            let body = batch.decompress(DECOMPRESSED_MAX).map_err(|error| format!("{error:?}"))?;
+            for record in batch.records(&body) {
+                let record = record.map_err(|error| format!("{error:?}"))?;
+                if record.offset.0 < position {
+                    continue;
+                }
+                if record.offset.0 > position {
+                    return Err(format!("{} follows after {position}", record.offset));
+                }
+                self.history.was_read(topic, partition, position, record.value.unwrap_or_default());
+                position += 1;
+            }
+        }
+        Ok(position)
     }
 }
 

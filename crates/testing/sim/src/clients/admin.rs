@@ -7,7 +7,6 @@
 
 use std::borrow::Cow;
 
-use fastrand::Rng;
 use protocol::{
     ErrorCode, api,
     codec::Records,
@@ -29,7 +28,6 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{History, TopicFact, value_bytes, value_id},
-    settings::pick,
 };
 
 /// The resource type for topics.
@@ -95,11 +93,10 @@ impl Admin {
         name: String,
         stable: Vec<usize>,
         log_dirs: Vec<Vec<String>>,
+        pace_us: u64,
         history: &mut History,
-        rng: &mut Rng,
     ) -> Self {
         history.facts.topics.extend(NAMES.map(|name| (name.to_owned(), TopicFact::Absent)));
-        let pace_us = pick(rng, &[5_000, 50_000, 500_000]);
         Self { links: Links::new(name), is_resting: false, next: None, stable, log_dirs, setting: 1_000_000, pace_us }
     }
 
@@ -109,8 +106,8 @@ impl Admin {
         match cx.rng.u8(..14) {
             0..=5 => match cx.history.facts.topics[&name] {
                 TopicFact::Present(_) if cx.rng.bool() => Action::Delete { name },
-                TopicFact::Present(_) => match cx.history.topics.iter().rposition(|topic| topic.name == name) {
-                    Some(topic) if !cx.history.topics[topic].is_going => {
+                TopicFact::Present(_) => match cx.history.topic_named(&name) {
+                    Some(topic) if !cx.history.topics[topic].skips_record_checks => {
                         let lane = cx.history.add_lane(topic, 0, false);
                         Action::Write { topic, lane }
                     }
@@ -127,7 +124,7 @@ impl Admin {
                 let topic = cx.rng.usize(..cx.history.topics.len());
                 let log = &cx.history.topics[topic].partitions[0];
                 let (start, end) = (log.start_acked, log.high_watermark);
-                let is_there = !cx.history.topics[topic].is_going;
+                let is_there = !cx.history.topics[topic].skips_record_checks;
                 // The high watermark of other topics may fall below the deleted records.
                 if is_there && end > start && cx.history.topics[topic].is_power_loss {
                     Action::DeleteRecords { topic, partition: 0, before: cx.rng.i64(start..=end) }
@@ -189,7 +186,7 @@ impl Admin {
             Action::Delete { name } => {
                 cx.history.facts.topics.insert(name.clone(), TopicFact::Doubtful);
                 for topic in cx.history.topics.iter_mut().filter(|topic| topic.name == *name) {
-                    topic.is_going = true;
+                    topic.skips_record_checks = true;
                 }
                 let topics = vec![DeleteTopicState { name: Some(name.clone().into()), ..Default::default() }];
                 self.links.send(
@@ -260,8 +257,7 @@ impl Admin {
     /// Handles a response. Returns `false` after an error that is allowed.
     fn take(&mut self, action: Action, body: &[u8], cx: &mut Cx<'_>) -> Result<bool, String> {
         let broken = |error: protocol::DecodeError| format!("{error:?}");
-        let min_isr =
-            matches!(action, Action::Create { is_power_loss: true, .. } if is_replicated(true, cx)).then_some(1);
+        let has_replicas = matches!(action, Action::Create { is_power_loss: true, .. } if is_replicated(true, cx));
         let history = &mut *cx.history;
         match action {
             Action::Create { name, is_power_loss } => {
@@ -271,7 +267,7 @@ impl Admin {
                     ErrorCode::NONE => {
                         let topic = history.add_topic(&name, answer.topic_id, 1, is_power_loss);
                         history.facts.created.push(answer.topic_id);
-                        history.topics[topic].min_isr = min_isr;
+                        history.topics[topic].is_replicated = has_replicas;
                         Some(answer.topic_id)
                     }
                     ErrorCode::TOPIC_ALREADY_EXISTS => None,

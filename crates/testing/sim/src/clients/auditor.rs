@@ -13,6 +13,7 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::History,
+    outcome::Check,
 };
 
 /// The version of Fetch.
@@ -93,14 +94,15 @@ pub(crate) struct Auditor {
     places: Vec<Place>,
     /// The partition to fetch next.
     next: usize,
+    pace_us: u64,
 }
 
 impl Auditor {
     /// Reads `topic`. `has_copies`: it holds copies of another topic's records.
     #[must_use]
-    pub(crate) fn new(name: String, topic: usize, has_copies: bool, history: &History) -> Self {
+    pub(crate) fn new(name: String, topic: usize, has_copies: bool, pace_us: u64, history: &History) -> Self {
         let places = vec![Place::default(); history.topics[topic].partitions.len()];
-        Self { links: Links::new(name), topic, has_copies, places, next: 0 }
+        Self { links: Links::new(name), topic, has_copies, places, next: 0, pace_us }
     }
 
     fn go_on(&mut self, cx: &mut Cx<'_>) {
@@ -149,11 +151,12 @@ impl Client for Auditor {
 
     fn on(&mut self, input: Input, cx: &mut Cx<'_>) {
         if let Heard::Answer(_, at, body) = self.links.on(input, cx) {
+            let before = self.places[at].position;
             if let Err(what) = self.take(at, &body, cx) {
-                cx.history.violated(format!("{}: partition {at}: {what}", self.links.name()));
+                cx.history.fail(Check::Transactions, format!("{}: partition {at}: {what}", self.links.name()));
             }
             self.next = (at + 1) % self.places.len();
-            self.links.pause(cx, 50_000);
+            self.links.pause(cx, cx.consumer_pace_us(self.pace_us, self.places[at].position > before));
         }
         self.go_on(cx);
     }

@@ -52,6 +52,9 @@ const GROUP: &str = "copiers";
 /// The version of OffsetFetch that includes the member epoch.
 const OFFSETS: i16 = 9;
 
+/// A pause delays the next heartbeat.
+const IDLE_US_MAX: u64 = 500_000;
+
 /// How long a copier is silent: longer than a session.
 const SILENCE_US: u64 = 5_000_000;
 
@@ -122,13 +125,15 @@ pub(crate) struct Copier {
     last_beat: Option<Monotonic>,
     /// Whether it has let a whole session pass between two such heartbeats, and the group's timeout has to be raised.
     is_late: bool,
+    /// The longest pause while it has nothing to copy.
+    pace_us: u64,
 }
 
 impl Copier {
     /// Copies the topic `from` to the topic `to`, which has as many partitions. `is_second`: use the second version of
     /// the transaction protocol.
     #[must_use]
-    pub(crate) fn new(name: String, from: usize, to: usize, is_second: bool) -> Self {
+    pub(crate) fn new(name: String, from: usize, to: usize, is_second: bool, pace_us: u64) -> Self {
         Self {
             member: Membership::new(GROUP, name.clone()),
             producer: Transactional::new(name.clone(), is_second),
@@ -144,6 +149,7 @@ impl Copier {
             silent_until: Monotonic::default(),
             last_beat: None,
             is_late: false,
+            pace_us: pace_us.min(IDLE_US_MAX),
         }
     }
 
@@ -235,7 +241,7 @@ impl Copier {
         }
         let owned = self.member.owned.iter().copied().collect::<Vec<_>>();
         if owned.is_empty() {
-            self.links.pause(cx, BACKOFF_US);
+            self.links.pause(cx, self.pace_us);
             return None;
         }
         let partition = owned[cx.rng.usize(..owned.len())];
@@ -502,7 +508,7 @@ impl Copier {
             // partition.
             self.position = Some((partition, next)).filter(|_| next > offset || cx.rng.u8(..8) > 0);
             if next == offset {
-                self.links.pause(cx, BACKOFF_US);
+                self.links.pause(cx, self.pace_us);
             }
             return Ok(ErrorCode::NONE);
         }

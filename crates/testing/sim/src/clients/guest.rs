@@ -66,14 +66,15 @@ impl Admission {
 pub(crate) struct Guest {
     links: Links<()>,
     topic: usize,
+    pace_us: u64,
     accepted: i64,
     in_doubt: i64,
 }
 
 impl Guest {
     #[must_use]
-    pub(crate) fn new(topic: usize) -> Self {
-        Self { links: Links::new(USER.to_owned()), topic, accepted: 0, in_doubt: 0 }
+    pub(crate) fn new(name: String, topic: usize, pace_us: u64) -> Self {
+        Self { links: Links::new(name), topic, pace_us, accepted: 0, in_doubt: 0 }
     }
 
     fn go_on(&mut self, cx: &mut Cx<'_>) {
@@ -139,7 +140,7 @@ impl Client for Guest {
                 if let Err(what) = self.take(&body, cx) {
                     cx.history.violated(format!("{}: {what}", self.links.name()));
                 }
-                self.links.pause(cx, 20_000);
+                self.links.pause(cx, self.pace_us);
             }
         }
         self.go_on(cx);
@@ -168,9 +169,9 @@ pub(crate) struct Guard {
 
 impl Guard {
     #[must_use]
-    pub(crate) fn new(topic: usize, history: &mut History) -> Self {
+    pub(crate) fn new(name: String, topic: usize, history: &mut History) -> Self {
         history.admission.has_right = Some(false);
-        let links = Links::new("guard".to_owned());
+        let links = Links::new(name);
         Self { links, topic, gives: false, is_settled: true, changes: 0, in_doubt: 0, at_end: None }
     }
 

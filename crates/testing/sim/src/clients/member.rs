@@ -26,7 +26,7 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::History,
-    settings::pick,
+    random::pick,
 };
 
 const PROTOCOL: &str = "shares";
@@ -94,23 +94,23 @@ struct Versions {
 }
 
 impl Member {
-    /// Commits offsets of `topic` for `group`, as a member or on its own.
+    /// Commits offsets of `topic` as a member of a group, or for a group of its own.
     #[must_use]
     pub(crate) fn new(
         name: String,
-        group: &str,
         topic: usize,
         is_member: bool,
+        pace_us: u64,
         history: &History,
         rng: &mut Rng,
     ) -> Self {
         let partitions = history.topics[topic].partitions.len();
         let all = (0..partitions).map(|partition| Owned { partition, committed: -1 });
         Self {
+            group: if is_member { "group".to_owned() } else { name.clone() },
             links: Links::new(name),
             coordinator: None,
             is_resting: false,
-            group: group.to_owned(),
             topic,
             partitions,
             is_member,
@@ -127,14 +127,8 @@ impl Member {
                 commit: pick(rng, &[2, 7, 9, 10]),
                 fetch: pick(rng, &[8, 9, 10]),
             },
-            pace_us: pick(rng, &[20_000, 200_000, 1_000_000]),
+            pace_us,
         }
-    }
-
-    /// Waits up to `pace_us` between requests.
-    #[must_use]
-    pub(crate) fn with_pace(self, pace_us: u64) -> Self {
-        Self { pace_us, ..self }
     }
 
     fn group(&self) -> Str<'static> {

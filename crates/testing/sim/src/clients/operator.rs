@@ -1,9 +1,8 @@
-//! The operator of a cluster with corruption. It deletes old records and moves replicas between log directories, which
-//! both race with repairs.
+//! The operator of the logs in the ledger. It asks brokers to discard their holes if records may be lost. That includes
+//! uncommitted ones: if no follower is known to have all committed records, the cluster cannot tell the difference.
 //!
-//! It also asks brokers to discard their holes, whether the records are lost or not: a broker must never give up a
-//! record that still exists. After the faults it does so only if records may be lost. That includes uncommitted
-//! ones: if no follower is known to have all committed records, the cluster cannot tell the difference.
+//! While the faults last, it may also do *maintenance*. It then trims logs and moves replicas between log directories,
+//! which both race with repairs. And it discards any hole: a broker must never give up a record that still exists.
 
 use protocol::{
     ErrorCode,
@@ -18,7 +17,7 @@ use super::transactor::read;
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{History, Hole},
-    settings::pick,
+    random::pick,
 };
 
 /// The version of both requests.
@@ -41,11 +40,21 @@ pub(crate) struct Operator {
     log_dirs: Vec<Vec<String>>,
     /// Such a broker cannot show that it has trimmed a log. If it alone knows of a trim, the operator repeats that.
     has_old_peer: bool,
+    /// The topics that its maintenance trims. `None` if it does none.
+    trimmed: Option<Vec<usize>>,
+    pace_us: u64,
 }
 
 impl Operator {
-    pub(crate) fn new(log_dirs: Vec<Vec<String>>, has_old_peer: bool) -> Self {
-        Self { links: Links::new("operator".to_owned()), log_dirs, has_old_peer }
+    /// `maintenance`: the topics to trim, and the pace.
+    pub(crate) fn new(
+        name: String,
+        log_dirs: Vec<Vec<String>>,
+        has_old_peer: bool,
+        maintenance: Option<(Vec<usize>, u64)>,
+    ) -> Self {
+        let (trimmed, pace_us) = maintenance.unzip();
+        Self { links: Links::new(name), log_dirs, has_old_peer, trimmed, pace_us: pace_us.unwrap_or(PACE_US) }
     }
 
     fn act(&mut self, cx: &mut Cx<'_>) {
@@ -56,36 +65,47 @@ impl Operator {
         let committed = &ledger.logs[log];
         let has_failed = (committed.is_tiered || committed.may_forget_trim)
             && committed.trim_acknowledged < committed.trim_requested;
-        if cx.is_ending && (self.has_old_peer || has_failed) && ledger.holes.iter().any(is_trimmed) {
+        if cx.is_ending
+            && self.trims(committed.topic)
+            && (self.has_old_peer || has_failed)
+            && ledger.holes.iter().any(is_trimmed)
+        {
             return self.trim(log, cx);
         }
         let is_uncommitted = |hole: &Hole| hole.offsets.start >= ledger.logs[hole.log].end();
+        let is_maintaining = !cx.is_ending && self.trimmed.is_some();
         let holes = ledger.holes.iter().filter(|hole| {
-            !cx.is_ending || is_uncommitted(hole) || ledger.has_lost_records(&ledger.logs[hole.log].name)
+            is_maintaining || is_uncommitted(hole) || ledger.has_lost_records(&ledger.logs[hole.log].name)
         });
         let hole = cx.rng.choice(holes.collect::<Vec<_>>()).cloned();
         match (cx.rng.u8(..6), hole) {
-            (0, _) if !cx.is_ending => self.trim(log, cx),
-            (1, _) if !cx.is_ending => self.move_replica(log, cx),
+            (0, _) if is_maintaining => self.trim(log, cx),
+            (1, _) if is_maintaining => self.move_replica(log, cx),
             (_, Some(hole)) => self.discard(hole, cx),
             _ => {}
         }
     }
 
+    fn trims(&self, topic: usize) -> bool {
+        self.trimmed.iter().flatten().any(|trimmed| *trimmed == topic)
+    }
+
     fn trim(&mut self, log: usize, cx: &mut Cx<'_>) {
         let committed = &cx.history.ledger.logs[log];
-        if committed.is_compacted || committed.name.starts_with("__") {
+        if !self.trims(committed.topic) {
             return;
         }
-        let (topic, start) = (committed.topic, committed.trim_requested);
+        let (topic, partition, start) = (committed.topic, committed.partition, committed.trim_requested);
         let before = if cx.is_ending { start } else { cx.rng.i64(start..=start + (committed.end() - start) / 2) };
-        let Some(leader) = self.links.leader(cx, topic, 0).filter(|to| self.links.reach(cx, *to)) else { return };
+        let Some(leader) = self.links.leader(cx, topic, partition).filter(|to| self.links.reach(cx, *to)) else {
+            return;
+        };
         cx.history.ledger.logs[log].trim_requested = before;
         cx.note(format_args!(
             "operator deletes the records of {} before {before}",
             cx.history.topics[topic].name.clone()
         ));
-        let request = delete_records(cx, log, DeleteRecordsPartition::before(0, Offset(before)));
+        let request = delete_records(cx, log, DeleteRecordsPartition::before(partition as i32, Offset(before)));
         self.links.send(cx, leader, &request, VERSION, Action::Trim { log, before });
     }
 
@@ -95,7 +115,10 @@ impl Operator {
         if dirs.len() > 1 && self.links.reach(cx, broker) {
             let (name, path) = (cx.history.ledger.logs[log].name.clone(), dirs[cx.rng.usize(..dirs.len())].clone());
             cx.note(format_args!("operator moves {name} on broker {broker} to {path}"));
-            let topics = vec![AlterReplicaLogDirTopic { name: name.into(), partitions: vec![0] }];
+            let topics = vec![AlterReplicaLogDirTopic {
+                name: name.into(),
+                partitions: vec![cx.history.ledger.logs[log].partition as i32],
+            }];
             let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] };
             self.links.send(cx, broker, &request, VERSION, Action::Move);
         }
@@ -105,16 +128,17 @@ impl Operator {
         if self.links.reach(cx, hole.broker) {
             cx.note(format_args!("operator discards {hole:?}"));
             let committed = &mut cx.history.ledger.logs[hole.log];
+            let partition = committed.partition;
             committed.discarded.push(hole.offsets.clone());
             if hole.offsets.start >= committed.end() {
                 committed.abandoned.push(hole.offsets.clone());
                 // A producer that retries these batches finds its later ones in the log.
-                cx.history.topics[committed.topic].partitions[0].losses += 1;
+                cx.history.topics[committed.topic].partitions[partition].losses += 1;
             }
             let request = delete_records(
                 cx,
                 hole.log,
-                DeleteRecordsPartition::discard(0, Offset(hole.offsets.start)..Offset(hole.offsets.end)),
+                DeleteRecordsPartition::discard(partition as i32, Offset(hole.offsets.start)..Offset(hole.offsets.end)),
             );
             self.links.send(cx, hole.broker, &request, VERSION, Action::Discard);
         }
@@ -129,6 +153,8 @@ impl Operator {
         match (action, code) {
             (Action::Trim { log, before }, ErrorCode::NONE) => cx.history.ledger.logs[*log].trim_acknowledged = *before,
             (_, ErrorCode::NONE) | (Action::Discard, ErrorCode::INVALID_REQUEST) => {}
+            // The broker has no such replica, or is being drained.
+            (Action::Move, ErrorCode::REPLICA_NOT_AVAILABLE | ErrorCode::INVALID_REPLICA_ASSIGNMENT) => {}
             // A new leader may not know yet how much was committed under the last one.
             (_, ErrorCode::OFFSET_OUT_OF_RANGE) => {}
             (_, code) if cx.history.may_refuse(code) => self.links.doubt(cx),
@@ -157,8 +183,12 @@ impl Client for Operator {
         }
         if self.links.is_free() {
             self.act(cx);
-            self.links.pause(cx, PACE_US);
+            self.links.pause(cx, self.pace_us);
         }
+    }
+
+    fn may_rest(&self) -> bool {
+        true
     }
 
     fn is_done(&self, _: &History) -> bool {

@@ -29,7 +29,7 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{History, value_bytes, value_id},
-    settings::pick,
+    random::pick,
 };
 
 /// A leader recognizes so many of the last batches of a producer.
@@ -106,6 +106,7 @@ impl Producer {
         name: String,
         is_idempotent: bool,
         topics: &[usize],
+        pace_us: u64,
         history: &mut History,
         rng: &mut Rng,
     ) -> Self {
@@ -120,6 +121,8 @@ impl Producer {
                     CompressionType::Lz4,
                     CompressionType::Zstd,
                 ];
+                // The ledger reads only uncompressed batches.
+                let is_in_ledger = history.ledger.logs.iter().any(|log| log.topic == topic);
                 targets.push(Target {
                     lane: history.add_lane(topic, partition, is_idempotent),
                     topic,
@@ -132,7 +135,7 @@ impl Producer {
                     losses: 0,
                     is_known: true,
                     is_refused: false,
-                    compression: Compression::of(pick(rng, &codecs)),
+                    compression: if is_in_ledger { Compression::NONE } else { Compression::of(pick(rng, &codecs)) },
                 });
             }
         }
@@ -143,17 +146,10 @@ impl Producer {
             version: pick(rng, &[7, 9, 12, 13]),
             id_version: pick(rng, &[0, 2, 3, 5]),
             targets,
-            pace_us: pick(rng, &[500, 5_000, 50_000]),
+            pace_us,
             asking_for_id: false,
             was_refused_id: false,
         }
-    }
-
-    /// Writes uncompressed batches, with up to `pace_us` between them.
-    #[must_use]
-    pub(crate) fn slow(mut self, pace_us: u64) -> Self {
-        self.targets.iter_mut().for_each(|target| target.compression = Compression::NONE);
-        Self { pace_us, ..self }
     }
 
     /// Sends everything that may be sent now.
@@ -176,7 +172,8 @@ impl Producer {
             return;
         }
         for target in &mut self.targets {
-            if target.queue.len() < 8 && cx.rng.bool() {
+            // Bursts put several requests in flight.
+            for _ in 0..pick(cx.rng, &[0, 0, 0, 1, 1, 1, 1, 5]).min(8usize.saturating_sub(target.queue.len())) {
                 let count = cx.rng.u32(1..=4);
                 let first = cx.history.sending(target.lane, count);
                 target.queue.push_back(Batch { first, count, sequence: -1, was_sent: false, losses: 0 });

@@ -19,7 +19,7 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::History,
-    settings::pick,
+    random::pick,
 };
 
 /// The timestamp with which ListOffsets returns the first offset.
@@ -84,12 +84,13 @@ pub(crate) struct Reader {
     is_resting: bool,
     max_bytes: i32,
     max_wait_ms: i32,
+    pace_us: u64,
 }
 
 impl Reader {
     /// Reads `topics` from the beginning.
     #[must_use]
-    pub(crate) fn new(name: String, topics: &[usize], history: &History, rng: &mut Rng) -> Self {
+    pub(crate) fn new(name: String, topics: &[usize], pace_us: u64, history: &History, rng: &mut Rng) -> Self {
         let places = topics.iter().flat_map(|&topic| {
             (0..history.topics[topic].partitions.len()).map(move |partition| Place {
                 topic,
@@ -111,7 +112,12 @@ impl Reader {
             is_resting: false,
             max_bytes: pick(rng, &[1, 3_000, 1 << 20]),
             max_wait_ms: pick(rng, &[0, 20, 500]),
+            pace_us,
         }
+    }
+
+    fn positions(&self) -> Vec<i64> {
+        self.places.iter().map(|place| place.position).collect()
     }
 
     /// Sends a request to each leader that has none in flight.
@@ -351,7 +357,7 @@ impl Client for Reader {
         if matches!(input, Input::Timer) {
             self.is_resting = false;
             // Only old records are in the remote store.
-            if !cx.is_ending && cx.rng.u8(..if cx.history.has_tiers { 10 } else { 50 }) == 0 {
+            if !cx.is_ending && cx.rng.u8(..if cx.history.has_tiers { 6 } else { 20 }) == 0 {
                 let place = cx.rng.usize(..self.places.len());
                 self.places[place].wants_earliest = true;
             }
@@ -365,6 +371,7 @@ impl Client for Reader {
             Heard::Leaders => self.refused.clear(),
             Heard::Lost(node, _) => drop(self.sessions.remove(&node)),
             Heard::Answer(from, kept, body) => {
+                let before = self.positions();
                 match kept {
                     Kept::Fetch => self.fetched(from, &body, cx),
                     Kept::Earliest { place } => self.earliest(place, &body, cx),
@@ -372,7 +379,7 @@ impl Client for Reader {
                 }
                 if !self.is_resting {
                     self.is_resting = true;
-                    let after = cx.rng.u64(1..20_000);
+                    let after = cx.rng.u64(1..=cx.consumer_pace_us(self.pace_us, self.positions() != before));
                     cx.wake(after);
                 }
             }

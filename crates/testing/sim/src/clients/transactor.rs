@@ -53,14 +53,14 @@ pub(crate) struct Transactor {
     transaction: usize,
     /// The partitions that still need records, and how many.
     left: Vec<(usize, u16)>,
-    /// The longest pause between two transactions, if it pauses.
-    pace_us: Option<u64>,
+    /// The longest pause between two transactions.
+    pace_us: u64,
 }
 
 impl Transactor {
     /// Writes to `topic`. `is_second`: use the second version of the transaction protocol.
     #[must_use]
-    pub(crate) fn new(name: String, topic: usize, is_second: bool) -> Self {
+    pub(crate) fn new(name: String, topic: usize, is_second: bool, pace_us: u64) -> Self {
         Self {
             producer: Transactional::new(name.clone(), is_second),
             links: Links::new(name),
@@ -69,14 +69,8 @@ impl Transactor {
             coordinator: None,
             transaction: usize::MAX,
             left: Vec::new(),
-            pace_us: None,
+            pace_us,
         }
-    }
-
-    /// Waits up to `pace_us` between transactions.
-    #[must_use]
-    pub(crate) fn with_pace(self, pace_us: u64) -> Self {
-        Self { pace_us: Some(pace_us), ..self }
     }
 
     fn begin(&mut self, cx: &mut Cx<'_>) {
@@ -209,9 +203,7 @@ impl Transactor {
                         self.producer.is_now(answer.producer_id, answer.producer_epoch);
                     }
                     self.begin(cx);
-                    if let Some(pause_us) = cx.is_calm.then_some(CALM_US).or(self.pace_us) {
-                        self.links.pause(cx, pause_us);
-                    }
+                    self.links.pause(cx, if cx.is_calm { CALM_US } else { self.pace_us });
                 }
                 answer.error_code
             }

@@ -1,4 +1,5 @@
-//! A producer for a compacted topic. It overwrites a few keys, deletes some permanently, and leaves others behind.
+//! A producer for the first partition of a topic. It overwrites a few keys, deletes some permanently, and leaves others
+//! behind.
 //!
 //! It never retries, because the [ledger](crate::history::Ledger) learns from the disks what was committed.
 
@@ -30,8 +31,8 @@ pub(crate) struct Updater {
 }
 
 impl Updater {
-    pub(crate) fn new(topic: usize, pace_us: u64) -> Self {
-        Self { links: Links::new("updater".to_owned()), topic, keys: [0, 1, 2, 3], next_key: 4, pace_us }
+    pub(crate) fn new(name: String, topic: usize, pace_us: u64) -> Self {
+        Self { links: Links::new(name), topic, keys: [0, 1, 2, 3], next_key: 4, pace_us }
     }
 
     fn send(&mut self, cx: &mut Cx<'_>) {

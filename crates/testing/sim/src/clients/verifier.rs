@@ -16,7 +16,8 @@ use super::{auditor::read_committed, transactor::read};
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{CommittedLog, History},
-    settings::pick,
+    outcome::Check,
+    random::pick,
 };
 
 /// The versions of the requests.
@@ -34,6 +35,7 @@ pub(crate) struct Read {
 impl Read {
     pub(crate) fn request(&self, log: &CommittedLog) -> FetchRequest<'static> {
         let partition = FetchPartition {
+            partition: log.partition as i32,
             fetch_offset: Offset(self.offset),
             partition_max_bytes: self.max_bytes,
             ..Default::default()
@@ -112,7 +114,11 @@ impl Lookup {
     }
 
     pub(crate) fn request(&self, log: &CommittedLog) -> ListOffsetsRequest<'static> {
-        let partitions = vec![ListOffsetsPartition { timestamp: self.0, ..Default::default() }];
+        let partitions = vec![ListOffsetsPartition {
+            partition_index: log.partition as i32,
+            timestamp: self.0,
+            ..Default::default()
+        }];
         let topics = vec![ListOffsetsTopic { name: log.name.clone().into(), partitions }];
         ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..Default::default() }
     }
@@ -128,7 +134,7 @@ impl Lookup {
         let found = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or("an empty response")?;
         match found.error_code {
             ErrorCode::NONE => {}
-            ErrorCode::CORRUPT_MESSAGE if history.ledger.was_corrupted => return Ok(()),
+            ErrorCode::CORRUPT_MESSAGE if history.ledger.was_corrupted || history.a_disk_failed => return Ok(()),
             code if history.may_refuse(code) => return Ok(()),
             code => return Err(format!("{self:?} fails with {code:?}")),
         }
@@ -157,17 +163,19 @@ pub(crate) struct Verifier {
 }
 
 impl Verifier {
-    pub(crate) fn new(pace_us: u64) -> Self {
-        Self { links: Links::new("verifier".to_owned()), pace_us }
+    pub(crate) fn new(name: String, pace_us: u64) -> Self {
+        Self { links: Links::new(name), pace_us }
     }
 
     fn send(&mut self, cx: &mut Cx<'_>) {
         let log = cx.rng.usize(..cx.history.ledger.logs.len());
         let committed = &cx.history.ledger.logs[log];
-        let (topic, offsets) = (committed.topic, committed.trim_requested..=committed.end());
+        let (topic, partition, offsets) =
+            (committed.topic, committed.partition, committed.trim_requested..=committed.end());
         let lookup = Lookup::draw(committed, cx.rng).filter(|_| cx.rng.u8(..5) == 0);
         let anybody = pick(cx.rng, cx.nodes);
-        let to = if lookup.is_some() || cx.rng.bool() { self.links.leader(cx, topic, 0) } else { Some(anybody) };
+        let to =
+            if lookup.is_some() || cx.rng.bool() { self.links.leader(cx, topic, partition) } else { Some(anybody) };
         let Some(to) = to.filter(|to| self.links.reach(cx, *to)) else { return self.links.pause(cx, self.pace_us) };
         if let Some(lookup) = lookup {
             let request = lookup.request(&cx.history.ledger.logs[log]);
@@ -195,8 +203,8 @@ impl Client for Verifier {
     fn on(&mut self, input: Input, cx: &mut Cx<'_>) {
         if let Heard::Answer(from, (log, request), body) = self.links.on(input, cx) {
             if let Err(problem) = check(log, request, &body, cx.history) {
-                let name = &cx.history.ledger.logs[log].name;
-                cx.history.violated(format!("verifier: {name}-0 on broker {from}: {problem}"));
+                let name = &cx.history.ledger.logs[log].dir_name;
+                cx.history.fail(Check::Reads, format!("{name} on broker {from}: {problem}"));
             }
             self.links.pause(cx, self.pace_us);
         }

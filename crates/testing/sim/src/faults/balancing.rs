@@ -1,12 +1,11 @@
-//! A command that balances the cluster and empties brokers, with [`Options::moves`]. The plans are those of
-//! `milena cluster balance` and `drain`, made from what some node knows, which may be old.
+//! A command that balances the cluster and empties brokers. The plans are those of `milena cluster balance` and
+//! `drain`, made from what some node knows, which may be old.
 //!
 //! Each look at the cluster starts what should move now. Nothing is stored, so the command may die at any moment, and
 //! the next one may want something else. Once the faults have ended, one more broker is emptied. Then all may have
 //! partitions again, and the cluster has to become balanced: a new plan is empty.
-//!
-//! [`Options::moves`]: crate::Options::moves
 
+use fastrand::Rng;
 use metadata::{
     Image,
     balance::{self, Broker, Cluster, Described, Plan, Role, batch, drain},
@@ -23,71 +22,89 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 
-use super::{World, pick};
 use crate::{
     host::host_of,
+    random::pick,
     wires::{Connection, End},
-    world::Event,
+    world::{Event, World},
 };
 
 /// How long the command waits before it looks at the cluster again.
-const PAUSES_NS: [u64; 3] = [1_000_000, 20_000_000, 200_000_000];
+const PAUSES_NS: [u64; 3] = [5_000_000, 50_000_000, 300_000_000];
 
-/// What the command is at.
-#[derive(Debug, Default)]
+/// The state of the command.
+#[derive(Debug)]
 pub(crate) struct Balancing {
-    /// The broker to empty. If there is none, all are to be balanced.
-    drained: Option<BrokerId>,
-    /// Whether the command has begun to move replicas, and does the rest.
-    has_begun: bool,
-    /// The connection on which it waits for an answer.
+    goal: Goal,
+    /// The connection on which it waits for a response.
     asked: Option<u64>,
-    /// Whether a new plan was empty after the faults.
-    is_done: bool,
+    rng: Rng,
 }
 
-impl Balancing {
-    /// A command that empties a broker.
-    pub(crate) fn draining(id: BrokerId) -> Self {
-        Self { drained: Some(id), ..Self::default() }
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Goal {
+    Drain(BrokerId),
+    Balance,
+    /// The command has begun to move replicas, and does the rest.
+    FinishBalancing,
+    /// A new plan was empty after the faults.
+    Reached,
 }
 
 impl World {
+    pub(crate) fn begin_balancing(&mut self) {
+        self.balancing = Some(Balancing { goal: Goal::Balance, asked: None, rng: self.streams.stream("balancing") });
+        self.finish_balancing();
+        self.after(0, Event::Balance);
+    }
+
+    /// Starts the last command.
+    pub(super) fn finish_balancing(&mut self) {
+        // A partition needs somewhere to go.
+        let replicas = self.plan.topics.iter().flat_map(|topic| &topic.replicas).map(Vec::len).fold(3, usize::max);
+        self.set_goal(if self.nodes.len() > replicas { Goal::Drain(self.nodes[0]) } else { Goal::Balance });
+    }
+
+    fn goal(&self) -> Goal {
+        self.balancing.as_ref().map_or(Goal::Reached, |balancing| balancing.goal)
+    }
+
+    fn set_goal(&mut self, goal: Goal) {
+        self.balancing.iter_mut().for_each(|balancing| balancing.goal = goal);
+    }
+
     /// Whether nothing is left to balance.
     pub(crate) fn is_balanced(&self) -> bool {
-        !self.options.moves || self.balancing.is_done
+        self.goal() == Goal::Reached
     }
 
     /// Whether the command is emptying a broker.
     pub(crate) fn is_draining(&self) -> bool {
-        self.options.moves && self.balancing.drained.is_some()
+        matches!(self.goal(), Goal::Drain(_))
     }
 
     /// The command looks at the cluster, and goes on.
-    pub(crate) fn balance(&mut self) -> Result<(), String> {
-        if self.balancing.is_done {
-            return Ok(());
+    pub(crate) fn balance(&mut self) {
+        let Some(Balancing { goal, asked, rng }) = self.balancing.as_mut().filter(|it| it.goal != Goal::Reached) else {
+            return;
+        };
+        if !self.is_ending && rng.u8(..20) == 0 {
+            *goal = if rng.bool() { Goal::Drain(pick(rng, &self.nodes)) } else { Goal::Balance };
+            *asked = None;
         }
-        let pause = pick(&mut self.faults, &PAUSES_NS);
+        let (goal, is_waiting, pause) = (*goal, asked.is_some(), pick(rng, &PAUSES_NS));
+        let (known_to, lifts_cordons) = (rng.usize(..self.hosts.len()), rng.u8(..4) == 0);
         self.after(pause, Event::Balance);
-        if !self.is_ending && self.faults.u8(..20) == 0 {
-            let id = self.nodes[self.faults.usize(..self.nodes.len())];
-            self.balancing = if self.faults.bool() { Balancing::draining(id) } else { Balancing::default() };
-            let drained = self.balancing.drained;
-            self.note(format_args!("a new command begins, to empty {drained:?}"));
-        }
-        let known_to = self.faults.usize(..self.hosts.len());
-        let Some(node) = self.hosts[known_to].node.as_ref().filter(|node| node.is_up()) else { return Ok(()) };
-        if self.balancing.asked.is_some() || self.work.needs_calm() {
-            return Ok(());
+        let Some(node) = self.hosts[known_to].node.as_ref().filter(|node| node.is_up()) else { return };
+        if is_waiting || self.work.needs_calm() {
+            return;
         }
         let image = node.image();
         let cordoned = image.cluster.brokers.values().filter(|broker| !broker.has_uncordoned_dirs());
         let cordoned = cordoned.map(|broker| broker.id).collect::<Vec<_>>();
-        let drained = self.balancing.drained;
+        let drained = if let Goal::Drain(id) = goal { Some(id) } else { None };
         // Partitions cannot leave a broker while they are on another one that is cordoned.
-        let is_lifted = drained.is_some() || self.is_ending || self.faults.u8(..4) == 0;
+        let is_lifted = drained.is_some() || self.is_ending || lifts_cordons;
         if let Some(id) = cordoned.iter().find(|id| is_lifted && drained != Some(**id)) {
             return self.cordon(*id, false);
         }
@@ -98,22 +115,21 @@ impl World {
         }
     }
 
-    fn level(&mut self, host: usize, cluster: &Cluster) -> Result<(), String> {
-        let plan = if self.balancing.has_begun { balance::rest(cluster) } else { balance::plan(cluster) };
-        let is_moving = cluster.partitions.values().any(|partition| partition.stays);
-        if !plan.changes.is_empty() || is_moving {
-            self.balancing.has_begun = true;
-            return self.reassign(host, batch::next(cluster, &plan, u64::MAX));
-        }
-        if std::mem::take(&mut self.balancing.has_begun) {
+    fn level(&mut self, host: usize, cluster: &Cluster) {
+        let has_begun = self.goal() == Goal::FinishBalancing;
+        let plan = if has_begun { balance::rest(cluster) } else { balance::plan(cluster) };
+        if !plan.changes.is_empty() || cluster.partitions.values().any(|partition| partition.stays) {
+            self.set_goal(Goal::FinishBalancing);
+            self.reassign(host, batch::next(cluster, &plan, u64::MAX));
+        } else if has_begun {
             self.count("times that the cluster was balanced");
-        } else {
-            self.balancing.is_done = self.is_ending;
+            self.set_goal(Goal::Balance);
+        } else if self.is_ending {
+            self.set_goal(Goal::Reached);
         }
-        Ok(())
     }
 
-    fn drain(&mut self, host: usize, cluster: &Cluster, id: BrokerId, is_cordoned: bool) -> Result<(), String> {
+    fn drain(&mut self, host: usize, cluster: &Cluster, id: BrokerId, is_cordoned: bool) {
         if !is_cordoned {
             // Leaders go first, because Kafka refuses lists that name a cordoned broker.
             let Plan { changes: led } = cluster.without_drained_leaders();
@@ -123,19 +139,18 @@ impl World {
             return self.reassign(host, led.into_iter().map(|(name, change)| (name, change.to)).collect());
         }
         // It may be refused for a while, for example because another broker is down.
-        let Ok(plan) = drain::drain(cluster) else { return Ok(()) };
+        let Ok(plan) = drain::drain(cluster) else { return };
         if plan.changes.is_empty() && cluster.partitions.values().all(|one| !one.replicas.contains(&id) && !one.stays) {
             self.count("brokers that were emptied");
-            self.balancing = Balancing::default();
-            return Ok(());
+            return self.set_goal(Goal::Balance);
         }
-        self.reassign(host, batch::next(cluster, &plan, u64::MAX))
+        self.reassign(host, batch::next(cluster, &plan, u64::MAX));
     }
 
     /// Asks for other replicas.
-    fn reassign(&mut self, host: usize, lists: SortedMap<TopicPartition, Vec<BrokerId>>) -> Result<(), String> {
+    fn reassign(&mut self, host: usize, lists: SortedMap<TopicPartition, Vec<BrokerId>>) {
         if lists.is_empty() {
-            return Ok(());
+            return;
         }
         self.note(format_args!("replicas are to be on {lists:?}"));
         let mut topics = SortedMap::<_, Vec<_>>::new();
@@ -156,10 +171,10 @@ impl World {
     }
 
     /// Keeps new partitions away from a broker, or lets them return.
-    fn cordon(&mut self, id: BrokerId, is_cordoned: bool) -> Result<(), String> {
+    fn cordon(&mut self, id: BrokerId, is_cordoned: bool) {
         let host = host_of(id);
         if self.hosts[host].node.as_ref().is_none_or(|node| !node.is_up()) {
-            return Ok(());
+            return;
         }
         self.note(format_args!("broker {id} is to be cordoned: {is_cordoned}"));
         let config = AlterableConfig {
@@ -175,19 +190,18 @@ impl World {
         self.request(host, &IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false })
     }
 
-    fn request<'r, R: Request<'r> + Encode>(&mut self, host: usize, request: &R) -> Result<(), String> {
-        let frame = api::request_frame(request, 1, 0, None).map_err(|error| format!("{error:?}"))?;
+    fn request<'r, R: Request<'r> + Encode>(&mut self, host: usize, request: &R) {
+        let frame = api::request_frame(request, 1, 0, None).expect("the version can express the request");
         let mut connection = Connection::new(host, End::Balancing);
         connection.receive(frame);
         self.next_connection += 1;
         self.connections.insert(self.next_connection, connection);
-        self.balancing.asked = Some(self.next_connection);
-        Ok(())
+        self.balancing.iter_mut().for_each(|balancing| balancing.asked = Some(self.next_connection));
     }
 
     /// The command has an answer, or learns that there will be none. What came of it is in the metadata.
     pub(crate) fn balancing_answered(&mut self, connection: u64) {
-        self.balancing.asked.take_if(|asked| *asked == connection);
+        self.balancing.as_mut().and_then(|balancing| balancing.asked.take_if(|asked| *asked == connection));
         self.connections.remove(&connection);
     }
 }
@@ -201,7 +215,7 @@ fn cluster(image: &Image, drained: Option<BrokerId>) -> Cluster {
             () if !broker.has_uncordoned_dirs() => Role::Cordoned,
             () => Role::Open,
         };
-        (*id, Broker { role, ..Broker::default() })
+        (*id, Broker { role, rack: broker.rack.as_ref().map(ToString::to_string), disk: None })
     });
     let partitions = image.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|(index, partition)| {

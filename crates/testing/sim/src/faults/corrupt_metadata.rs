@@ -1,18 +1,11 @@
-//! Corrupts the synced metadata log of nodes that are down, with [`Options::lost_disks`]. Any number of
-//! nodes may be corrupt at once, as long as an intact voter has everything that they had. With
-//! [`Options::corruption`], running nodes lose files too.
-//!
-//! [`Options::corruption`]: crate::Options::corruption
-//! [`Options::lost_disks`]: crate::Options::lost_disks
+//! Corrupts the synced metadata log. Any number of nodes may be corrupt at once, as long as an intact voter has
+//! everything that they had.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use storage::disk::{Disk, Open};
 
-use super::{Death, World};
-
-/// Long enough for the other voters to hold an election.
-const ISOLATION_NS: u64 = 5_000_000_000;
+use crate::{host::collect_marks, plan::Death, world::World};
 
 impl World {
     /// Whether a metadata log is corrupt, so that its length says nothing about what is committed.
@@ -24,16 +17,17 @@ impl World {
         self.hosts.iter().any(|host| host.has_corrupt_metadata)
     }
 
-    pub(super) fn may_corrupt_metadata(&mut self, host: usize) {
-        if self.faults.u8(..4) == 0 && (0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
+    pub(super) fn corrupt_stopped_metadata(&mut self, host: usize) {
+        // This also forgets the hosts that are repaired by now.
+        self.is_metadata_corrupt();
+        if self.hosts[host].is_starting && (0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
             self.corrupt_metadata(host);
         }
     }
 
     /// Deletes a segment of a running node's metadata log. The node checks its files at once, because few nodes live
     /// until their periodic check. So the repair meets every state of the quorum.
-    pub(super) fn corrupt_running_metadata(&mut self) {
-        let host = self.faults.usize(..self.hosts.len());
+    pub(super) fn delete_metadata_segment(&mut self, host: usize) {
         let is_idle = self.hosts[host].is_paused || self.hosts[host].dying.is_some();
         if is_idle || self.is_metadata_corrupt() || !(0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
             return;
@@ -48,27 +42,28 @@ impl World {
         if target.disk.unlink(&dir.join(&name)).is_err() {
             return;
         }
-        node.quorum.repair(&node.metadata_cache, &node.replicas.failures, target.now(self.time_ns));
-        self.hosts[host].has_corrupt_metadata = true;
+        let (node, now, target) = (Arc::clone(node), target.now(self.time_ns), &mut self.hosts[host]);
+        collect_marks(&mut target.marks, || node.quorum.repair(&node.metadata_cache, &node.replicas.failures, now));
+        target.has_corrupt_metadata = true;
+        target.acts();
         self.count("metadata segments deleted while the node runs");
         self.note(format_args!("host {host}: metadata segment {name} deleted"));
     }
 
-    /// The worst case: all other voters are corrupt, and cannot reach the `intact` one. Returns whether that happens.
-    pub(super) fn corrupt_other_voters(&mut self, intact: usize) -> bool {
+    /// The worst case: all other voters are corrupt, and cannot reach the `intact` one.
+    pub(super) fn corrupt_other_voters(&mut self, intact: usize, for_ns: u64) {
         let others = (0..self.hosts.len()).filter(|other| *other != intact).collect::<Vec<_>>();
         if self.is_metadata_corrupt() || !others.iter().all(|other| self.can_repair(intact, *other)) {
-            return false;
+            return;
         }
         for other in others {
             if self.hosts[other].node.is_some() {
                 self.die(other, Death::Kill);
             }
             self.corrupt_metadata(other);
-            self.cut(intact, other, ISOLATION_NS);
-            self.cut(other, intact, ISOLATION_NS);
+            self.cut(intact, other, for_ns);
+            self.cut(other, intact, for_ns);
         }
-        true
     }
 
     fn corrupt_metadata(&mut self, host: usize) {
@@ -109,7 +104,8 @@ impl World {
 
     /// Whether `source` has synced everything that `host` has, and could be elected.
     fn can_repair(&self, source: usize, host: usize) -> bool {
-        let is_possible = source != host && self.hosts.len() > 2 && !self.options.restores;
+        let is_possible =
+            source != host && self.hosts.len() > 2 && !self.plan.nodes.iter().any(|node| node.broker_only);
         let Some(image) = self.checks.newest_image().filter(|_| is_possible) else { return false };
         let source = &self.hosts[source];
         let voters = source.node.as_ref().map_or_else(|| source.voters.clone(), |node| node.quorum.voters());

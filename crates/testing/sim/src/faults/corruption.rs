@@ -1,20 +1,23 @@
-//! Corrupts and deletes the files of replicas, with [`Options::corruption`](crate::Options::corruption).
+//! Corrupts and deletes the files of replicas.
 //!
 //! It keeps to the limits of what a node can detect. Only batches below the saved recovery point are corrupted, because
 //! anything above it counts as a torn write after a crash. A running node does not verify what it has just appended.
 //!
-//! A fault happens only if each offset that it destroys has a [source](sources) elsewhere. With
-//! [`Corruption::Lossy`], some faults hit the same batch on every host regardless.
+//! A fault happens only if each offset that it destroys has a [source](sources) elsewhere, unless its purpose is
+//! to destroy a batch on every host.
 
-use std::{ops::Range, path::Path};
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
-use metadata::topic_name::{REMOTE_LOG_METADATA, TRANSACTION_STATE};
 use protocol::records::HEADER_SIZE;
 
-use super::{World, pick};
 use crate::{
+    plan::{Harm, PartitionName, Workload},
+    random::pick,
     segments::{Batch, Replica, Segment, overlap},
-    settings::Corruption,
+    world::World,
 };
 
 mod anchors;
@@ -36,7 +39,7 @@ const PAGE: usize = 4096;
 
 /// What happens to a file.
 #[derive(Clone, Debug)]
-enum Harm {
+enum Change {
     Flip { byte: usize, bit: u8 },
     Zero(Range<usize>),
     BadSectors(Range<usize>),
@@ -44,7 +47,7 @@ enum Harm {
     Delete,
 }
 
-impl Harm {
+impl Change {
     /// The bytes that a node may be unable to use afterward. It cannot tell how much of a file a failed read has hit.
     fn bytes(&self) -> Range<usize> {
         match self {
@@ -57,60 +60,65 @@ impl Harm {
 }
 
 impl World {
-    /// Corrupts one log on some hosts, whether their nodes run or not.
-    pub(super) fn corrupt(&mut self) {
-        let log = self.faults.usize(..self.replicas.len());
-        let committed = &self.history.ledger.logs[log];
-        // Clients cannot continue without these records.
-        let is_vital = [TRANSACTION_STATE, REMOTE_LOG_METADATA].contains(&&*committed.name);
-        let is_lossy = self.options.corruption == Some(Corruption::Lossy) && !is_vital && self.faults.u8(..4) == 0;
-        let victim = self.faults.choice(0..committed.end() as usize).filter(|_| is_lossy);
-        let mut hosts = (0..self.hosts.len()).collect::<Vec<_>>();
+    /// Corrupts the replicas of a partition on some hosts, whether their nodes run or not.
+    pub(super) fn corrupt(&mut self, hosts: &[usize], partition: &PartitionName, harm: Harm, offset: Option<i64>) {
+        let log = self.log_named(partition);
+        let mut hosts = hosts.to_vec();
+        // The first ones use up the spare copies.
         self.faults.shuffle(&mut hosts);
-        hosts.truncate(if is_lossy { hosts.len() } else { self.faults.usize(1..=hosts.len()) });
         for host in hosts {
-            self.corrupt_replica(host, log, victim.map(|offset| offset as i64));
-        }
-    }
-
-    /// Corrupts some logs of a node that is about to start.
-    pub(super) fn corrupt_stopped(&mut self, host: usize) {
-        for log in 0..self.replicas.len() {
-            if self.faults.u8(..4) == 0 {
-                self.restore_backup(host, log);
-            }
-            for _ in 0..self.faults.u8(..3) {
-                self.corrupt_replica(host, log, None);
+            let Some(dir) = self.refresh(host, log) else { continue };
+            match harm {
+                Harm::Index if self.replicas[log].hosts[host].lacks_checksums() => {}
+                Harm::Index => self.corrupt_index(host, log, &dir),
+                Harm::EpochCheckpoint => self.corrupt_epochs(host, log, &dir),
+                Harm::SegmentList => self.corrupt_segment_list(host, log, &dir),
+                Harm::DeleteDirectory => self.delete_directory(host, log, &dir),
+                Harm::RestoreBackup => self.restore_backup(host, log),
+                _ => self.corrupt_segment(host, log, harm, offset, false),
             }
         }
     }
 
-    /// `victim` is an offset whose last copy may be destroyed.
-    fn corrupt_replica(&mut self, host: usize, log: usize, victim: Option<i64>) {
+    /// Corrupts one batch on all hosts, even if that destroys its last copy.
+    pub(super) fn destroy_batch(&mut self, partition: &PartitionName, offset: Option<i64>) {
+        use Harm::*;
+        let log = self.log_named(partition);
+        // The newest batches cannot be corrupted yet.
+        let offset = offset.unwrap_or_else(|| self.faults.i64(0..=self.history.ledger.logs[log].end() * 2 / 3));
+        for host in 0..self.hosts.len() {
+            let harms = [Payload, BaseOffset, Length, LeaderEpoch, Zeros, BadSectors, TruncateSegment, DeleteSegment];
+            let harm = pick(&mut self.faults, &harms);
+            if self.refresh(host, log).is_some() {
+                self.corrupt_segment(host, log, harm, Some(offset), true);
+            }
+        }
+    }
+
+    fn log_named(&self, partition: &PartitionName) -> usize {
+        let name = partition.to_string();
+        self.history.ledger.logs.iter().position(|log| log.dir_name == name).expect("a valid plan")
+    }
+
+    /// Brings the copies of a log up to date. Returns its directory on a host.
+    fn refresh(&mut self, host: usize, log: usize) -> Option<PathBuf> {
         self.scan_disks();
         self.replicas[log].compare(&self.history.ledger.logs[log]);
-        let Some(dir) = self.replicas[log].hosts[host].dir.clone() else { return };
-        match self.faults.u8(..23) {
-            _ if victim.is_some() => self.corrupt_segment(host, log, &dir, victim),
-            0..12 => self.corrupt_segment(host, log, &dir, None),
-            12..16 if self.replicas[log].hosts[host].lacks_checksums() => {}
-            12..16 => self.corrupt_index(host, log, &dir),
-            16 => self.corrupt_epochs(host, log, &dir),
-            17 if self.faults.bool() => self.delete_directory(host, log, &dir),
-            20.. => self.corrupt_segment_list(host, log, &dir),
-            _ => {
-                let files = self.hosts[host].disk.view(&dir);
-                let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
-                let replica = &mut self.replicas[log].hosts[host];
-                let faults = replica.segments.iter().map(|it| (it.file.name.to_string(), replica.faults_of(it)));
-                replica.backup_faults = faults.collect();
-                replica.backup_synced_to =
-                    replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
-                // A backup without its checksums could bring back corruption that nothing reveals.
-                let listed = readable.filter(|files| files.iter().any(|file| &*file.name == segment_lists::LIST));
-                replica.backup = listed.filter(|_| !replica.lacks_checksums());
-            }
-        }
+        self.replicas[log].hosts[host].dir.clone()
+    }
+
+    pub(super) fn back_up_replica(&mut self, host: usize, partition: &PartitionName) {
+        let log = self.log_named(partition);
+        let Some(dir) = self.refresh(host, log) else { return };
+        let files = self.hosts[host].disk.view(&dir);
+        let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
+        let replica = &mut self.replicas[log].hosts[host];
+        let faults = replica.segments.iter().map(|it| (it.file.name.to_string(), replica.faults_of(it)));
+        replica.backup_faults = faults.collect();
+        replica.backup_synced_to = replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log]);
+        // A backup without its checksums could bring back corruption that nothing reveals.
+        let listed = readable.filter(|files| files.iter().any(|file| &*file.name == segment_lists::LIST));
+        replica.backup = listed.filter(|_| !replica.lacks_checksums());
     }
 
     /// Tells which batches of a replica may be corrupted. See the [module](self).
@@ -128,29 +136,36 @@ impl World {
         }
     }
 
-    fn corrupt_segment(&mut self, host: usize, log: usize, dir: &Path, victim: Option<i64>) {
+    /// Corrupts the batch at `offset`, or any. `is_lossy`: that may be the last copy.
+    fn corrupt_segment(&mut self, host: usize, log: usize, kind: Harm, offset: Option<i64>, is_lossy: bool) {
+        // The only replica stays offline until its disk can be read, because recovery may truncate what it cannot read.
+        if kind == Harm::BadSectors && !self.topic_of(log).is_replicated {
+            return;
+        }
         let may_corrupt = self.may_corrupt(host, log);
         let replica = &self.replicas[log].hosts[host];
-        let batches =
-            replica.segments.iter().enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
+        let Some(dir) = &replica.dir else { return };
+        let spares_last = matches!(kind, Harm::TruncateSegment | Harm::DeleteSegment);
+        let segments = replica.segments.iter().take(replica.segments.len().saturating_sub(spares_last.into()));
+        let batches = segments.enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
         let is_target = |batch: &Batch| {
-            may_corrupt(batch) && !batch.records().is_empty() && victim.is_none_or(|at| batch.offsets.contains(&at))
+            may_corrupt(batch) && !batch.records().is_empty() && offset.is_none_or(|at| batch.offsets.contains(&at))
         };
         let Some((i, batch)) = self.faults.choice(batches.filter(|(_, batch)| is_target(batch)).collect::<Vec<_>>())
         else {
             return;
         };
         let (segment, is_sealed) = (&replica.segments[i], i + 1 < replica.segments.len());
-        let (harm, what) = draw_harm(&mut self.faults, segment, batch, is_sealed, i == 0);
+        let (harm, what) = draw_change(&mut self.faults, kind, segment, batch, i == 0);
         let written = match &harm {
             // The kernel fails the read of a whole page.
-            Harm::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
+            Change::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
             harm => harm.bytes(),
         };
         let hits_base_offset =
             |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + BASE_OFFSET.end));
         let moves_batch =
-            matches!(harm, Harm::Flip { .. } | Harm::Zero(_)) && segment.batches.iter().any(hits_base_offset);
+            matches!(harm, Change::Flip { .. } | Change::Zero(_)) && segment.batches.iter().any(hits_base_offset);
         if moves_batch && replica.unlisted.contains(&segment.file.inode) {
             return;
         }
@@ -193,7 +208,7 @@ impl World {
         if !last_copies.is_empty() {
             // Without a marker, its transaction has another outcome. Without the end, offsets are assigned again.
             let has_marker = last_copies.iter().any(|offset| self.history.ledger.logs[log].record(*offset).is_marker);
-            if victim.is_none() || has_marker || is_at_end {
+            if !is_lossy || has_marker || is_at_end {
                 return;
             }
             self.allow_loss(log, &last_copies);
@@ -209,8 +224,12 @@ impl World {
         let committed = &mut self.history.ledger.logs[log];
         offsets.iter().for_each(|offset| committed.allow_loss(*offset));
         // A replica may forget a producer with its batches.
-        self.history.topics[committed.topic].partitions[0].losses += 1;
-        self.history.transactions.lose_records();
+        self.history.topics[committed.topic].partitions[committed.partition].losses += 1;
+        let is_transactional =
+            |it: &Workload| matches!(it, Workload::Transact { topic, .. } if *topic == committed.name);
+        if self.plan.workloads.iter().any(is_transactional) {
+            self.history.transactions.lose_records();
+        }
     }
 
     fn corrupt_index(&mut self, host: usize, log: usize, dir: &Path) {
@@ -278,8 +297,6 @@ impl World {
     }
 
     fn restore_backup(&mut self, host: usize, log: usize) {
-        self.scan_disks();
-        self.replicas[log].compare(&self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let (Some(dir), Some(files)) = (replica.dir.clone(), replica.backup.clone()) else { return };
         let newer = replica.segments.iter().filter(|segment| !replica.backup_faults.contains_key(&*segment.file.name));
@@ -325,18 +342,18 @@ impl World {
         self.note_corruption(host, log, what, format_args!("{}", dir.display()));
     }
 
-    fn harm(&self, host: usize, path: &Path, harm: &Harm) {
+    fn harm(&self, host: usize, path: &Path, harm: &Change) {
         let disk = &self.hosts[host].disk;
         match harm {
-            Harm::Flip { byte, bit } => {
+            Change::Flip { byte, bit } => {
                 let files = disk.view(path.parent().expect("a directory")).expect("a directory");
                 let file = files.iter().find(|file| path.ends_with(&*file.name)).expect("a file");
                 disk.overwrite(path, *byte, &[file.content[*byte] ^ (1u8 << *bit)]);
             }
-            Harm::Zero(bytes) => disk.overwrite(path, bytes.start, &vec![0; bytes.len()]),
-            Harm::BadSectors(bytes) => disk.add_bad_sectors(path, bytes.clone()),
-            Harm::Truncate(size) => disk.cut_off(path, *size),
-            Harm::Delete => disk.delete(path),
+            Change::Zero(bytes) => disk.overwrite(path, bytes.start, &vec![0; bytes.len()]),
+            Change::BadSectors(bytes) => disk.add_bad_sectors(path, bytes.clone()),
+            Change::Truncate(size) => disk.cut_off(path, *size),
+            Change::Delete => disk.delete(path),
         }
     }
 
@@ -372,40 +389,39 @@ fn hole_around(replica: &Replica, segment: &Segment, lost: &[Range<usize>]) -> O
 }
 
 /// A fault that hits this batch, and perhaps others.
-fn draw_harm(
+fn draw_change(
     rng: &mut fastrand::Rng,
+    kind: Harm,
     segment: &Segment,
     batch: &Batch,
-    is_sealed: bool,
     is_oldest: bool,
-) -> (Harm, &'static str) {
+) -> (Change, &'static str) {
     let (start, position) = (batch.bytes.start, rng.usize(batch.bytes.clone()));
     let range = position..(position + pick(rng, &[8, 100, 512])).min(segment.file.content.len());
-    let kind = rng.u8(..if is_sealed { 11 } else { 8 });
     // A flip in the last byte of a number leaves the most plausible value.
     let mut flip = |field: Range<usize>| {
         let byte = start + if rng.bool() { field.end - 1 } else { rng.usize(field) };
-        Harm::Flip { byte, bit: if rng.bool() { rng.u8(..2) } else { rng.u8(..8) } }
+        Change::Flip { byte, bit: if rng.bool() { rng.u8(..2) } else { rng.u8(..8) } }
     };
     match kind {
-        0 | 1 => (flip(LEADER_EPOCH.end..batch.bytes.len()), "bits flipped in a payload"),
-        2 => (flip(BASE_OFFSET), "bits flipped in a base offset"),
-        3 => (flip(LENGTH), "bits flipped in a length"),
-        4 => (flip(LEADER_EPOCH), "bits flipped in a leader epoch"),
-        5 | 6 => (Harm::Zero(range), "zeroed ranges"),
-        7 => (Harm::BadSectors(range), "bad sectors"),
-        8 => (Harm::Truncate(if rng.bool() { start } else { position }), "segments truncated"),
-        _ => (Harm::Delete, if is_oldest { "oldest segments deleted" } else { "middle segments deleted" }),
+        Harm::Payload => (flip(LEADER_EPOCH.end..batch.bytes.len()), "bits flipped in a payload"),
+        Harm::BaseOffset => (flip(BASE_OFFSET), "bits flipped in a base offset"),
+        Harm::Length => (flip(LENGTH), "bits flipped in a length"),
+        Harm::LeaderEpoch => (flip(LEADER_EPOCH), "bits flipped in a leader epoch"),
+        Harm::Zeros => (Change::Zero(range), "zeroed ranges"),
+        Harm::BadSectors => (Change::BadSectors(range), "bad sectors"),
+        Harm::TruncateSegment => (Change::Truncate(if rng.bool() { start } else { position }), "segments truncated"),
+        _ => (Change::Delete, if is_oldest { "oldest segments deleted" } else { "middle segments deleted" }),
     }
 }
 
 /// A fault that changes a small file.
-fn draw_small_harm(rng: &mut fastrand::Rng, content: &[u8]) -> Harm {
+fn draw_small_harm(rng: &mut fastrand::Rng, content: &[u8]) -> Change {
     let position = rng.usize(..content.len());
     match rng.u8(..6) {
-        0 => Harm::Delete,
-        1 => Harm::Truncate(if rng.bool() { 0 } else { position }),
-        2 if content[position..].iter().any(|byte| *byte != 0) => Harm::Zero(position..content.len()),
-        _ => Harm::Flip { byte: position, bit: rng.u8(..4) },
+        0 => Change::Delete,
+        1 => Change::Truncate(if rng.bool() { 0 } else { position }),
+        2 if content[position..].iter().any(|byte| *byte != 0) => Change::Zero(position..content.len()),
+        _ => Change::Flip { byte: position, bit: rng.u8(..4) },
     }
 }

@@ -1,6 +1,6 @@
-//! Disks of a cluster that are lost at the worst moments, with [`Options::lost_disks`]: just before their nodes start
-//! again, while others are down, after all have died or were stopped one after the other. In place of each there is an
-//! empty one, newly formatted, or an old copy.
+//! Disks of a cluster that are lost at the worst moments: just before their nodes start again, while others are down,
+//! after all have died or were stopped one after the other. In place of each there is an empty one, newly formatted, or
+//! an old copy.
 //!
 //! A disk is lost only if what nobody may lose is on another one, too. That is all committed metadata, and each
 //! partition whose records are not compared with what clients know: offsets of groups, transactions, and whatever has
@@ -9,8 +9,6 @@
 //!
 //! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
 //! committed metadata, and if its second vote in an epoch cannot elect a second leader.
-//!
-//! [`Options::lost_disks`]: crate::Options::lost_disks
 
 use std::sync::Arc;
 
@@ -18,12 +16,14 @@ use protocol::types::{BrokerId, Timestamp, Uuid};
 use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
 
-use super::{Death, World, pick};
 use crate::{
     history::Held,
-    host::{Host, host_of, true_time},
+    host::{host_of, true_time},
+    outcome::Violation,
+    plan::Death,
+    segments::Replica,
     wires::End,
-    world::{Event, set_up::uuid},
+    world::{Event, World, set_up::uuid},
 };
 
 /// A node that has not stopped after this time is killed.
@@ -51,28 +51,25 @@ pub(crate) struct Outage {
 }
 
 impl World {
-    /// All nodes end, at once or in turn.
-    pub(super) fn end_all(&mut self) {
-        let death = pick(&mut self.faults, &[Death::Stop, Death::Kill, Death::PowerCut]);
-        if death == Death::Stop {
+    pub(super) fn stop_in_turn(&mut self) {
+        if self.is_cluster() && !self.stays_down() {
             self.count("stops of all nodes in turn");
             let mut hosts = (0..self.hosts.len()).collect::<Vec<_>>();
             self.faults.shuffle(&mut hosts);
             self.note(format_args!("all nodes stop, the last of {hosts:?} first"));
             self.outage = Outage { to_stop: hosts, since_ns: self.time_ns };
-            return;
-        }
-        let death = if self.options.power_cuts { death } else { Death::Kill };
-        self.count("deaths of all nodes at once");
-        for host in 0..self.hosts.len() {
-            if self.hosts[host].node.is_some() {
-                self.die(host, death);
-            }
         }
     }
 
+    /// The hosts lose their power and their disks, whatever else has happened.
+    pub(super) fn destroy(&mut self, hosts: &[usize], down_ns: u64) {
+        self.count("racks destroyed");
+        self.black_out(hosts, down_ns);
+        hosts.iter().for_each(|host| self.change_disk(*host));
+    }
+
     /// Goes on with stopping all nodes.
-    pub(crate) fn end_more(&mut self) -> Result<(), String> {
+    pub(crate) fn end_more(&mut self) -> Result<(), Violation> {
         let Some(&host) = self.outage.to_stop.last() else { return Ok(()) };
         if self.hosts[host].node.is_none() {
             self.outage.to_stop.pop();
@@ -92,6 +89,9 @@ impl World {
 
     /// Copies a disk, for later.
     pub(super) fn back_up(&mut self, host: usize) {
+        if self.hosts[host].node.is_none() || self.hosts[host].may_be_cut_short() || self.is_metadata_corrupt() {
+            return;
+        }
         let partitions = self.history.topics.iter().enumerate().flat_map(|(i, topic)| {
             topic.partitions.iter().enumerate().filter_map(move |(p, log)| Some(((i, p), log.held(host)?)))
         });
@@ -100,7 +100,14 @@ impl World {
 
     /// Another disk takes the place of one whose node is down: an old copy, if there is one, or an empty one.
     pub(crate) fn change_disk(&mut self, host: usize) {
-        let backup = self.hosts[host].backup.take().filter(|_| self.faults.bool());
+        // The ledger would have to know which faults the copy has.
+        let backup = self.hosts[host].backup.take().filter(|_| self.replicas.is_empty() && self.faults.u8(..4) > 0);
+        for log in 0..self.replicas.len() {
+            let lost = std::mem::replace(&mut self.replicas[log].hosts[host], Replica::missing());
+            self.replicas[log].hosts[host].was_corrupted = lost.was_corrupted;
+            self.history.ledger.logs[log].lose_replica();
+            self.set_holes(host, log, Vec::new());
+        }
         let what = if backup.is_some() { "disks replaced by an old copy" } else { "disks replaced by an empty one" };
         self.count(what);
         self.note(format_args!("host {host}: {what}"));
@@ -125,12 +132,12 @@ impl World {
         self.hosts[host].has_other_disk = true;
     }
 
-    /// The disk of a node that is about to start may be gone.
-    pub(super) fn may_lose_disk(&mut self, host: usize) {
-        let are_others_down = self.hosts.iter().filter(|host| host.node.is_none()).count() > 1;
+    /// The disk of a node that is about to start is gone, if the others have enough.
+    pub(super) fn lose_disk(&mut self, host: usize) {
         if self.hosts.len() > 2
+            && self.hosts[host].is_starting
             && !self.is_metadata_corrupt()
-            && self.faults.u8(..if are_others_down { 2 } else { 8 }) == 0
+            && self.may_lose_replicas(host)
             && let Some(replacement) = self.replacement(host)
         {
             if replacement == Replacement::Empty {
@@ -209,13 +216,13 @@ impl World {
             || wins_by_it(0)
             || choices.iter().flatten().any(|candidate| wins_by_it(votes(Some(*candidate))));
         let id = self.hosts[host].id();
-        let compared = self.history.topics.iter().filter(|topic| topic.min_isr.is_some() && !topic.is_going);
+        let compared = self.history.topics.iter().filter(|topic| topic.is_replicated && !topic.skips_record_checks);
         let compared = compared.map(|topic| topic.id).collect::<Vec<_>>();
         let topics = image.topics.iter().filter(|topic| !compared.contains(&topic.id));
         let mut partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |(p, one)| (topic, *p, one)));
         let is_spare = partitions.all(|(topic, p, one)| {
             let reach = |id: &BrokerId| {
-                let of = if self.options.power_cuts { sure(host_of(*id)) } else { &logs[host_of(*id)] };
+                let of = if self.has_power_cuts { sure(host_of(*id)) } else { &logs[host_of(*id)] };
                 of.reach(&topic.name, topic.id, p)
             };
             let own = if one.replicas.contains(&id) { reach(&id) } else { None };
@@ -224,12 +231,5 @@ impl World {
             own.is_none() || one.replicas.iter().filter(stays).any(|other| reach(other) >= own)
         });
         is_spare.then_some(if has_to_remember { Replacement::Empty } else { Replacement::EmptyOrOldCopy })
-    }
-}
-
-impl Host {
-    /// Whether the disk can be copied as it is.
-    pub(super) fn can_be_backed_up(&self) -> bool {
-        self.node.is_some() && !self.may_be_cut_short()
     }
 }

@@ -12,49 +12,13 @@ use storage::{
     partition_metadata,
 };
 
-use super::World;
-use crate::{
-    host::{Death, Host},
-    world::Event,
-};
+use crate::world::World;
 
 impl World {
-    /// Some replicas of a node that is about to start may lose their ends.
-    pub(super) fn may_lose_log_ends(&mut self, host: usize) {
-        if self.hosts.len() >= 3 && !self.hosts[host].is_full && self.faults.u8(..3) == 0 {
-            self.lose_log_ends(host);
+    pub(super) fn lose_log_ends(&mut self, host: usize) {
+        if !self.hosts[host].is_starting || self.hosts[host].may_be_cut_short() {
+            return;
         }
-    }
-
-    /// Sometimes stops a healthy cluster, takes the ends of some logs, and starts it again. Returns whether it did.
-    ///
-    /// The controller trusts only nodes that stopped cleanly, and other faults rarely leave a node in that state.
-    pub(super) fn may_restore_during_downtime(&mut self) -> std::result::Result<bool, String> {
-        let is_healthy = |host: &Host| {
-            host.node.as_ref().is_some_and(|node| node.is_up())
-                && !host.is_paused
-                && !host.is_full
-                && !host.may_be_cut_short()
-        };
-        let is_possible = self.options.lost_disks && self.hosts.len() >= 3 && self.hosts.iter().all(is_healthy);
-        if !is_possible || self.stays_down() || self.faults.u8(..8) > 0 {
-            return Ok(false);
-        }
-        self.count("clean restarts of all nodes with lost log ends");
-        for host in 0..self.hosts.len() {
-            self.hosts[host].stop(self.time_ns).map_err(|error| format!("a clean stop failed: {error}"))?;
-            self.die(host, Death::Stop);
-        }
-        drop(self.take_events(|event| matches!(event, Event::Start { .. })));
-        for host in 0..self.hosts.len() {
-            self.lose_log_ends(host);
-            self.hosts[host].start(self.time_ns)?;
-            self.reset_links(host);
-        }
-        Ok(true)
-    }
-
-    fn lose_log_ends(&mut self, host: usize) {
         for i in 0..self.history.topics.len() {
             for p in 0..self.history.topics[i].partitions.len() {
                 let Some(dir) = self.replica_dir(&self.hosts[host].disk, host, (i, p)) else { continue };
@@ -72,7 +36,7 @@ impl World {
 
     /// The directory of a replicated partition on a disk.
     fn replica_dir(&self, disk: &FaultDisk, host: usize, (i, p): (usize, usize)) -> Option<PathBuf> {
-        let topic = Some(&self.history.topics[i]).filter(|topic| topic.min_isr.is_some() && !topic.is_going)?;
+        let topic = Some(&self.history.topics[i]).filter(|topic| topic.is_replicated && !topic.skips_record_checks)?;
         let roots = self.hosts[host].config.log_dirs.iter();
         roots.map(|root| Path::new(root).join(format!("{}-{p}", topic.name))).find(|dir| {
             read_file(disk, &dir.join(PARTITION_METADATA), 1024).is_ok_and(|id| id == partition_metadata(topic.id))
@@ -87,7 +51,7 @@ impl World {
             return Ok(None);
         };
         let size = disk.size(last)?;
-        Ok(Some(match (self.faults.u8(..6), backup) {
+        Ok(Some(match (self.faults.u8(..5), backup) {
             (0 | 1, Some(backup)) => {
                 paths.iter().try_for_each(|path| disk.unlink(path))?;
                 for path in files(&backup, dir)? {

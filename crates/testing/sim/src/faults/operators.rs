@@ -13,16 +13,13 @@ use protocol::{
     types::{BrokerId, Timestamp},
 };
 
-use super::{Death, World, pick};
 use crate::{
     host::Host,
+    outcome::{Check, Violation},
+    plan::{Death, FaultKind},
     wires::{Connection, End},
-    world::{Event, REST_NS},
+    world::{Event, RECOVERY_NS, World},
 };
-
-/// How far a clock that was set is ahead, in milliseconds. Brokers refuse records that seem to be more than an hour
-/// ahead of them.
-const AHEAD_MS: [i64; 4] = [-3_000_000, -700, 0, 3_600_000];
 
 /// What people are at.
 #[derive(Debug, Default)]
@@ -35,8 +32,6 @@ pub(crate) struct Operators {
     to_replace: Option<usize>,
     /// A node has lost its disk, and does not have everything again yet.
     is_mending: bool,
-    /// They have done such a thing in this run: each takes many events.
-    had_calm: bool,
     /// Since when they have waited for all to be well.
     since_ns: Option<u64>,
 }
@@ -49,52 +44,37 @@ impl Operators {
 }
 
 impl World {
-    /// Somebody does something to a host of a cluster. Returns whether that was possible.
-    pub(super) fn operate(&mut self, host: usize) -> bool {
-        match self.faults.u8(..5) {
-            0 => {
-                let ahead = pick(&mut self.faults, &AHEAD_MS);
-                self.hosts[host].quirks.ahead_ms = ahead;
-                self.count("clocks set");
-                self.note(format_args!("host {host}: the clock is set, and {ahead} ms ahead"));
-            }
-            1 if !self.work.had_calm => {
-                self.note(format_args!("all nodes are restarted in turn"));
-                (self.work.to_restart, self.work.restarted) = ((0..self.hosts.len()).collect(), None);
-            }
-            4 if !self.hosts[host].may_be_cut_short() => self.back_up(host),
-            3 if self.joins => return self.remove_voter(host),
-            2 if !self.work.had_calm && self.hosts.len() > 2 && self.options.power_cuts => {
-                let mut all = (host..self.hosts.len()).chain(0..host);
-                let Some(host) = all.find(|host| !self.is_alone_somewhere(*host)) else { return false };
-                self.note(format_args!("host {host} is to get another disk"));
-                self.work.to_replace = Some(host);
-            }
-            _ => return false,
+    pub(super) fn set_clock(&mut self, host: usize, offset_ms: i64) {
+        self.hosts[host].clock_offset_ms = offset_ms;
+        self.count("clocks set");
+    }
+
+    pub(super) fn plan_rolling_restart(&mut self) {
+        (self.work.to_restart, self.work.restarted) = ((0..self.hosts.len()).collect(), None);
+        self.calm_down();
+    }
+
+    pub(super) fn plan_disk_replacement(&mut self, host: usize) {
+        if self.hosts.len() > 2 {
+            self.work.to_replace = Some(host);
+            self.calm_down();
         }
-        self.work.had_calm |= self.work.needs_calm();
-        if self.work.needs_calm() {
-            // A replica without records may need a copy to begin.
-            self.mend_store();
-        }
-        for failed in 0..self.hosts.len() {
-            // A directory that failed is good again only after a restart.
-            if self.work.needs_calm() && self.hosts[failed].a_disk_failed && self.hosts[failed].node.is_some() {
-                self.die(failed, Death::PowerCut);
-            }
-        }
-        true
+    }
+
+    /// Ends the faults that do not end by themselves soon.
+    fn calm_down(&mut self) {
+        // A replica without records may need a remote segment to begin.
+        self.mend_store();
+        (0..self.hosts.len()).for_each(|host| self.bring_back(host));
     }
 
     /// Goes on with what people are at, if all is well.
-    pub(crate) fn operate_on(&mut self) -> Result<(), String> {
-        if !self.work.needs_calm() {
-            return Ok(());
-        }
+    pub(crate) fn operate_on(&mut self) -> Result<(), Violation> {
         if !self.is_calm() {
             let since = *self.work.since_ns.get_or_insert(self.time_ns);
-            if self.time_ns > since + REST_NS {
-                return Err(format!("all is not well again: {}", self.disagreement().unwrap_or_default()));
+            if self.time_ns > since + RECOVERY_NS {
+                let reason = self.disagreement().unwrap_or_default();
+                return Err(Check::Liveness.fails(format_args!("the operator waits for a healthy cluster: {reason}")));
             }
             return Ok(());
         }
@@ -132,17 +112,18 @@ impl World {
     }
 
     /// Takes a controller out of the quorum. It comes back by itself.
-    fn remove_voter(&mut self, host: usize) -> bool {
+    pub(super) fn remove_voter(&mut self, host: usize) {
         let leader = self.hosts.iter().position(Host::decides);
-        let (Some(leader), Some(node)) = (leader, self.hosts[host].node.as_ref()) else { return false };
-        if self.options.lost_disks && self.missing_voter().is_some() {
+        let (Some(leader), Some(node)) = (leader, self.hosts[host].node.as_ref()) else { return };
+        let loses_disks = self.plan.has_fault(|kind| matches!(kind, FaultKind::LoseDisk | FaultKind::ReplaceDisk));
+        if !self.joins || loses_disks && self.missing_voter().is_some() {
             // Nobody takes a good voter away before one whose disk is gone has joined again: too few could be left.
-            return false;
+            return;
         }
         let voter_directory_id = node.replicas.dirs.metadata().id;
         let voter_id = self.hosts[host].id().0;
         let request = RemoveRaftVoterRequest { cluster_id: None, voter_id, voter_directory_id };
-        let Ok(frame) = api::request_frame(&request, 0, 0, None) else { return false };
+        let Ok(frame) = api::request_frame(&request, 0, 0, None) else { return };
         self.note(format_args!("node {voter_id} is to leave the quorum"));
         let mut connection = Connection::new(leader, End::World);
         connection.receive(frame);
@@ -150,7 +131,6 @@ impl World {
         self.connections.insert(self.next_connection, connection);
         // Until somebody knows what came of it.
         self.voters.clear();
-        true
     }
 
     /// The answer to whoever wanted a controller to leave the quorum.
@@ -189,7 +169,7 @@ impl World {
 
     /// The disk of a host breaks, and another one takes its place.
     fn replace_disk(&mut self, host: usize) {
-        if self.is_alone_somewhere(host) {
+        if self.is_alone_somewhere(host) || self.is_metadata_corrupt() || !self.may_lose_replicas(host) {
             return;
         }
         self.die(host, Death::PowerCut);

@@ -1,4 +1,4 @@
-//! Every committed record, as it was when it was committed. Runs with corruption compare disks and responses with it.
+//! Every committed record, as it was when it was committed. Disks and responses are compared with it.
 //!
 //! A record is *required* unless its topic's policy may have removed it, or the simulator has destroyed all its copies.
 
@@ -9,6 +9,8 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, ProducerId, Timestamp},
 };
+
+use crate::plan::Topic;
 
 /// The committed records of all partitions, and what has happened to their replicas.
 #[derive(Debug, Default)]
@@ -29,15 +31,20 @@ pub(crate) struct Hole {
     pub(crate) offsets: Range<i64>,
 }
 
-/// The only partition of a topic.
+/// One partition.
 #[derive(Debug, Default)]
 pub(crate) struct CommittedLog {
     /// An index of [`History::topics`](super::History::topics).
     pub(crate) topic: usize,
     pub(crate) name: String,
+    pub(crate) partition: usize,
+    /// As in `orders-0`.
+    pub(crate) dir_name: String,
+    pub(crate) retention_ms: Option<i64>,
     pub(crate) is_compacted: bool,
     pub(crate) is_tiered: bool,
-    /// The highest offset before which a client has asked to delete records, and the highest acknowledged one.
+    /// The highest offset before which records have expired or a client has asked to delete them, and the highest
+    /// acknowledged one.
     pub(crate) trim_requested: i64,
     pub(crate) trim_acknowledged: i64,
     /// The offsets that the operator has asked to discard.
@@ -85,8 +92,24 @@ impl Ledger {
 }
 
 impl CommittedLog {
-    pub(crate) fn new(topic: usize, name: &str, is_compacted: bool, is_tiered: bool) -> Self {
-        Self { topic, name: name.to_owned(), is_compacted, is_tiered, ..Self::default() }
+    pub(crate) fn new(topic: usize, partition: usize, planned: &Topic) -> Self {
+        Self {
+            topic,
+            name: planned.name.clone(),
+            partition,
+            dir_name: format!("{}-{partition}", planned.name),
+            retention_ms: planned.config("retention.ms").and_then(|ms| ms.parse().ok()).filter(|ms| *ms >= 0),
+            is_compacted: planned.config("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+            is_tiered: planned.config("remote.storage.enable") == Some("true"),
+            ..Self::default()
+        }
+    }
+
+    /// Allows the deletion of the records that have expired by the fastest clock.
+    pub(crate) fn expire(&mut self, now: Timestamp) {
+        let Some(retention_ms) = self.retention_ms else { return };
+        let rest = self.records.iter().skip(self.trim_requested as usize);
+        self.trim_requested += rest.take_while(|record| record.timestamp.0 + retention_ms < now.0).count() as i64;
     }
 
     /// The offset after the last committed record.
@@ -107,18 +130,6 @@ impl CommittedLog {
         let is_marker = batch.attributes.is_control();
         for record in batch.records(batch.body()) {
             let record = record.map_err(|error| format!("{error:?}"))?;
-            if is_marker {
-                let is_aborted = record.key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort);
-                for offset in self.open.remove(&batch.producer_id).unwrap_or_default() {
-                    self.records[offset as usize].is_aborted = is_aborted;
-                }
-            } else if batch.attributes.is_transactional() {
-                self.open.entry(batch.producer_id).or_default().push(record.offset.0);
-            } else if let Some(key) = record.key.filter(|_| self.is_compacted)
-                && let Some(older) = self.newest.insert(key.to_vec(), record.offset.0)
-            {
-                self.records[older as usize].is_superseded = true;
-            }
             self.records.push(Record {
                 key: record.key.map(<[u8]>::to_vec),
                 value: record.value.map(<[u8]>::to_vec),
@@ -129,8 +140,31 @@ impl CommittedLog {
                 is_superseded: false,
                 may_be_lost: false,
             });
+            if is_marker {
+                let is_aborted = record.key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort);
+                for offset in self.open.remove(&batch.producer_id).unwrap_or_default() {
+                    self.records[offset as usize].is_aborted = is_aborted;
+                    if !is_aborted {
+                        self.supersede(offset);
+                    }
+                }
+            } else if batch.attributes.is_transactional() {
+                self.open.entry(batch.producer_id).or_default().push(record.offset.0);
+            } else {
+                self.supersede(record.offset.0);
+            }
         }
         if self.end() == offsets.end { Ok(()) } else { Err(format!("the new batch {offsets:?} lacks records")) }
+    }
+
+    /// Lets a record compete for its key. That of a transaction does so at its commit, when a later one may have won.
+    fn supersede(&mut self, offset: i64) {
+        let Some(key) = self.record(offset).key.clone().filter(|_| self.is_compacted) else { return };
+        let newest = self.newest.entry(key).or_insert(offset);
+        if *newest != offset {
+            self.records[offset.min(*newest) as usize].is_superseded = true;
+            *newest = offset.max(*newest);
+        }
     }
 
     /// Passes the offset at [`end`](Self::end) if it was abandoned, and returns whether it was.
@@ -259,7 +293,8 @@ impl CommittedLog {
     pub(crate) fn find_undeleted(&self, is_present: &[bool]) -> Option<(i64, i64)> {
         let mut last = SortedMap::new();
         for (offset, record) in self.records.iter().enumerate().filter(|(offset, _)| is_present[*offset]) {
-            last.extend(record.key.as_ref().filter(|_| !record.is_marker).map(|key| (key, offset as i64)));
+            let counts = !record.is_marker && !record.is_aborted && !self.is_undecided(offset as i64);
+            last.extend(record.key.as_ref().filter(|_| counts).map(|key| (key, offset as i64)));
         }
         let mut pairs = last.into_iter().filter_map(|(key, offset)| Some((offset, *self.newest.get(key)?)));
         pairs.find(|&(offset, newest)| {

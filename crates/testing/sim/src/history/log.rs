@@ -41,6 +41,8 @@ pub(crate) struct Held {
     end: i64,
     /// Whether the host has lost its power since.
     lost_power: bool,
+    /// The log's losses when this was taken for a backup.
+    losses: u32,
 }
 
 /// What is known about a log.
@@ -156,19 +158,20 @@ impl PartitionLog {
 
     /// Notes that the replica on a host is in sync, and has all records below `end`, which are committed.
     pub(crate) fn is_held(&mut self, host: usize, end: i64) {
-        let held = self.held.entry(host).or_insert(Held { end, lost_power: false });
-        *held = Held { end: held.end.max(end), lost_power: false };
+        let held = self.held.entry(host).or_insert(Held { end, lost_power: false, losses: self.losses });
+        *held = Held { end: held.end.max(end), lost_power: false, ..*held };
     }
 
     /// What a host's disk must still have.
     #[must_use]
     pub(crate) fn held(&self, host: usize) -> Option<Held> {
-        self.held.get(&host).copied()
+        self.held.get(&host).map(|held| Held { losses: self.losses, ..*held })
     }
 
     /// Notes that a host has a different disk now, which had `held` in sync.
     pub(crate) fn set_held(&mut self, host: usize, held: Option<Held>) {
-        match held {
+        // After a loss, other records may have taken the offsets that a backup has.
+        match held.filter(|held| held.losses == self.losses) {
             Some(held) => drop(self.held.insert(host, held)),
             None => drop(self.held.remove(&host)),
         }

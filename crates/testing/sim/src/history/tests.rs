@@ -18,7 +18,7 @@ fn log(values: std::ops::Range<u32>) -> Seen {
 }
 
 fn says(history: &History, part: &str) {
-    let violation = history.violation().expect("a rule was broken");
+    let violation = history.verdict().expect_err("a rule was broken").message;
     assert!(violation.contains(part), "{violation}");
 }
 
@@ -28,7 +28,7 @@ fn a_log_that_keeps_its_promises_passes() {
     history.acked(0, 0, 3, 0, true);
     history.was_read(0, 0, 1, &value_bytes(value_id(0, 1)));
     history.compare(0, 0, &log(0..4), true);
-    assert_eq!(history.violation(), None);
+    assert_eq!(history.verdict(), Ok(()));
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_power_cut_may_take_what_was_promised_for_a_kill_only() {
     let mut history = history(false);
     history.acked(0, 0, 3, 0, true);
     history.compare(0, 0, &log(0..1), true);
-    assert_eq!(history.violation(), None);
+    assert_eq!(history.verdict(), Ok(()));
     assert_eq!(history.topics[0].partitions[0].losses, 1);
 }
 
@@ -145,7 +145,7 @@ fn a_producer_id_is_given_once() {
 /// A topic with three replicas, two of which must be in sync.
 fn replicated(is_power_loss: bool) -> History {
     let mut history = history(is_power_loss);
-    history.topics[0].min_isr = Some(2);
+    history.topics[0].is_replicated = true;
     history.acked(0, 0, 3, 0, true);
     history
 }
@@ -175,7 +175,7 @@ fn a_new_leader_may_lack_an_acknowledged_record_only_if_no_disk_has_it_that_had_
         lost_power.iter().for_each(|host| partition.lost_power(*host));
         history.succeed(0, 0, 0, &log(0..2), &disks(elsewhere));
         if may_lose {
-            assert_eq!(history.violation(), None, "{in_sync:?} {lost_power:?} {elsewhere:?}");
+            assert_eq!(history.verdict(), Ok(()), "{in_sync:?} {lost_power:?} {elsewhere:?}");
             assert_eq!(history.topics[0].partitions[0].high_watermark, 2);
         } else {
             says(&history, "a lost write");
@@ -189,5 +189,5 @@ fn a_new_leader_may_lack_what_only_the_last_one_had() {
     history.acked(0, 3, 2, 3, false);
     history.topics[0].partitions[0].is_held(1, 3);
     history.succeed(0, 0, 0, &log(0..3), &disks(&[(1, 3)]));
-    assert_eq!(history.violation(), None);
+    assert_eq!(history.verdict(), Ok(()));
 }

@@ -80,7 +80,7 @@ impl World {
         Some(self.next_connection)
     }
 
-    pub(super) fn hang_up(&mut self, connection: u64) {
+    pub(crate) fn hang_up(&mut self, connection: u64) {
         if let Some(connection) = self.connections.get_mut(&connection) {
             connection.is_open = false;
         }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     clients::auditor::{FETCH, fetch_committed, read_committed},
-    world::set_up::answer,
+    world::requests::answer,
 };
 
 const PACE_NS: u64 = 1500 * MS;

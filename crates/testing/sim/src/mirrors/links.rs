@@ -12,8 +12,8 @@ use protocol::{
 };
 use server_common::{NoResponse, NodeApiVersions, OutgoingRequest, RawResponse, SourceEndpoint, SourceId};
 
-use super::{A, B, Event, MS, Regions, SECOND, Side, other};
-use crate::settings::pick;
+use super::{A, B, Event, MS, Regions, Side, other};
+use crate::plan::NODES_MAX;
 
 const RETRY_NS: u64 = 300 * MS;
 
@@ -24,6 +24,8 @@ pub(crate) struct Border {
     pub(crate) requests: Vec<(usize, SourceId, OutgoingRequest)>,
     /// Responses on connections from outside; `None` if the connection has ended.
     pub(crate) responses: Vec<(u64, Option<Vec<u8>>)>,
+    /// For how long faults cut the links between the clusters.
+    pub(crate) cuts: Vec<u64>,
 }
 
 /// The mirror's end of a connection.
@@ -52,7 +54,7 @@ struct Link {
 pub(super) struct Links {
     open: SortedMap<LinkId, Link>,
     /// Until when nothing passes between a host of A and a host of B.
-    cut_until_ns: [[u64; 3]; 3],
+    cut_until_ns: [[u64; NODES_MAX as usize]; NODES_MAX as usize],
 }
 
 impl Links {
@@ -63,9 +65,8 @@ impl Links {
 
 impl Regions {
     /// Cuts all links between the clusters, or those between some of their hosts.
-    pub(super) fn cut_links(&mut self) {
-        let limit_ns = pick(&mut self.rng, &[SECOND, 5 * SECOND, 20 * SECOND]);
-        let (until_ns, is_total) = (self.time_ns + self.rng.u64(..limit_ns), self.rng.bool());
+    fn cut_links(&mut self, for_ns: u64) {
+        let (until_ns, is_total) = (self.time_ns + for_ns, self.rng.bool());
         for cut in self.links.cut_until_ns.iter_mut().flatten().filter(|_| is_total || self.rng.bool()) {
             *cut = until_ns.max(*cut);
         }
@@ -74,7 +75,8 @@ impl Regions {
 
     /// Carries what has left a world during its last event.
     pub(super) fn cross_border(&mut self, side: Side) {
-        let Border { requests, responses } = std::mem::take(&mut self.clusters[side].world.border);
+        let Border { requests, responses, cuts } = std::mem::take(&mut self.clusters[side].world.border);
+        cuts.into_iter().for_each(|for_ns| self.cut_links(for_ns));
         for (connection, frame) in responses {
             let mut links = self.links.open.iter();
             match links.find(|(id, link)| id.side != side && link.connection == Some(connection)) {

@@ -10,6 +10,7 @@ use protocol::{
     types::{LeaderEpoch, Offset},
 };
 use replica_manager::{FetchIsolation, Partition};
+use storage::disk::wait_in_shortage;
 
 use super::{
     A, B, Cleanup, NAMES, PARTITIONS, Regions, Side, TOPIC,
@@ -20,7 +21,7 @@ use super::{
 use crate::{
     host::{Host, Look, host_of},
     wires::{Connection, End},
-    world::set_up::answer,
+    world::requests::answer,
 };
 
 /// What the brokers of a cluster report about its mirror.
@@ -106,7 +107,7 @@ impl Regions {
     }
 
     fn read(&self, leader: &Partition, from: i64) -> Result<Vec<Stored>, String> {
-        let mut stored = Vec::new();
+        let (mut stored, _waiting) = (Vec::new(), wait_in_shortage());
         let walked = leader.walk_from(Offset(from), |batch| {
             for record in batch.records(batch.body()) {
                 let record = record.map_err(|error| format!("{error:?}"))?;

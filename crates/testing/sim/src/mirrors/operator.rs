@@ -26,8 +26,8 @@ use super::{
 };
 use crate::{
     clients::auditor::{FETCH, fetch_committed},
-    settings::pick,
-    world::set_up::{alter_configs, answer},
+    random::pick,
+    world::requests::{alter_configs, answer},
 };
 
 /// The name of each cluster's mirror.
@@ -222,7 +222,7 @@ impl Operator {
         let action = match step {
             Step::Configure => needs_config(regions, side).then(|| configure(regions, side)),
             Step::Change(from, to) => (regions.clusters[side].mirror == from).then(|| {
-                regions.provoke_fault();
+                regions.mark_command();
                 let request = alter_configs(Some(TOPIC), [(TOPIC_CONFIG.to_owned(), to.map(|to| to.to_string()))]);
                 Action::send(side, Target::AnyBroker, &request, 1)
             }),

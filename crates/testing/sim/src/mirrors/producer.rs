@@ -21,7 +21,7 @@ use crate::{
     clients::transactional::{ADD, INIT, Transactional},
     history::Fate,
     host::true_time,
-    world::set_up::answer,
+    world::requests::answer,
 };
 
 const TRANSACTIONAL_ID: &str = "checkout";

@@ -5,7 +5,7 @@ use protocol::{
     api::{self, Api, ApiKey, FRAME_SIZE_LEN},
     codec::Writer,
     messages::fetch::FetchRequest,
-    types::Offset,
+    types::{BrokerId, Offset},
 };
 use server_common::{Destination, Purpose};
 
@@ -14,7 +14,11 @@ use crate::world::World;
 impl World {
     /// Removes Milena's own fields from a response, if it comes from the old peer.
     pub(crate) fn strip_tagged_fields(&mut self, from: Destination, frame: Vec<u8>, version: i16) -> Vec<u8> {
-        if self.old_peer.is_none_or(|id| from != Destination::Broker { id, purpose: Purpose::Repair }) {
+        if self
+            .plan
+            .old_peer
+            .is_none_or(|id| from != Destination::Broker { id: BrokerId(id), purpose: Purpose::Repair })
+        {
             return frame;
         }
         self.count("repair responses without tagged fields");

@@ -10,17 +10,27 @@ impl World {
     /// Those of these offsets that have no source but this host, and are still needed.
     pub(super) fn last_copies(&self, host: usize, log: usize, offsets: Range<i64>) -> Vec<i64> {
         let committed = &self.history.ledger.logs[log];
-        let others = (0..self.hosts.len()).filter(|other| *other != host);
+        let others = self.lasting_hosts(log).into_iter().filter(|other| *other != host);
         let mut sources = others.flat_map(|other| self.provided_by_host(other, log)).collect::<Vec<_>>();
         sources.extend(self.provided_by_store(log));
-        let offsets = offsets.start.max(committed.trim_acknowledged)..offsets.end.min(committed.end());
+        let starts = self.lasting_hosts(log).into_iter().map(|host| self.replicas[log].hosts[host].checked_start);
+        let expired = starts.min().filter(|_| committed.retention_ms.is_some()).unwrap_or(0);
+        let offsets = offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end.min(committed.end());
         let has_source = |offset: &i64| sources.iter().any(|source| source.contains(offset));
         offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
     }
 
+    /// Whether a host may lose its replicas of all logs in the ledger.
+    pub(crate) fn may_lose_replicas(&mut self, host: usize) -> bool {
+        (0..self.replicas.len()).all(|log| self.refresh(host, log).is_none() || self.may_lose_replica(host, log))
+    }
+
     /// Whether a host may lose its whole replica.
     pub(super) fn may_lose_replica(&mut self, host: usize, log: usize) -> bool {
-        let others = (0..self.hosts.len()).filter(|other| *other != host).collect::<Vec<_>>();
+        let others = self.lasting_hosts(log).into_iter().filter(|other| *other != host).collect::<Vec<_>>();
+        if others.is_empty() {
+            return false;
+        }
         for &other in &others {
             let has_lost_end = self.replicas[log].hosts[other].has_lost_end && self.flaw(other, log).is_some();
             self.replicas[log].hosts[other].has_lost_end = has_lost_end;

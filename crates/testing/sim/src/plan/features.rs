@@ -1,0 +1,258 @@
+//! Swarm testing: a seed enables each feature and kind of fault independently, and usually few of them. With all of
+//! them in every run, some would always suppress others, as frequent crashes suppress transactions.
+//!
+//! Source: Groce et al., "Swarm Testing" (ISSTA 2012).
+
+use std::fmt;
+
+use clap::ValueEnum;
+use fastrand::Rng;
+use protocol::sorted::SortedSet;
+
+use crate::random::{chance, pick};
+
+/// Something that a plan may or may not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Feature {
+    /// Two clusters that mirror a topic from each other
+    Mirrors,
+    /// Restores from the remote store, and new disks for all replicas
+    Restores,
+    /// Racks that are cut off and destroyed
+    Racks,
+
+    /// Producers and consumers of plain topics
+    Producers,
+    /// Classic groups and offset commits
+    Groups,
+    /// Transactional producers and read_committed
+    Transactions,
+    /// Exactly-once copies by a consumer group
+    Pipelines,
+    /// A compacted topic with tombstones
+    Compaction,
+    /// Time-based retention
+    Retention,
+    /// Changes to topics, configs and log directories
+    Admin,
+    /// A permission that is granted and revoked
+    Acls,
+    /// Balancing and draining
+    Reassignments,
+    /// Tiered storage
+    Tiers,
+    /// Produce and fetch quotas
+    Quotas,
+    /// Several log directories
+    LogDirs,
+    /// Controllers that join the quorum by themselves
+    DynamicQuorum,
+
+    /// Killed and stopped nodes
+    Crashes,
+    /// Power failures
+    PowerCuts,
+    /// Broken connections
+    Disconnects,
+    /// Network partitions
+    NetworkPartitions,
+    /// Paused processes
+    Pauses,
+    /// Clocks that are wrong, drift and jump
+    Clocks,
+    /// Full disks
+    FullDisks,
+    /// Failed log directories
+    FailedDirs,
+    /// Too few file descriptors
+    OpenFiles,
+    /// Disks that are replaced by empty ones or by backups
+    LostDisks,
+    /// Replicas that lose the end of their logs
+    LostEnds,
+    /// Rolling restarts
+    RollingRestarts,
+    /// Controllers that are removed from the quorum
+    VoterChanges,
+    /// Failures of the remote store
+    StoreFaults,
+    /// Corrupt and deleted files, with an intact copy left
+    Corruption,
+    /// Batches that are corrupt in every replica
+    LostBatches,
+    /// Corrupt metadata logs
+    CorruptMetadata,
+}
+
+use Feature::*;
+
+/// The pairs that the checks cannot judge yet. No seed combines them.
+const CONFLICTS: &[(Feature, &[Feature])] = &[
+    // Mirrors have their own clients and ledger, which assume one plain topic and clusters that keep their disks.
+    (Mirrors, &[Restores, Racks, Producers, Groups, Transactions, Compaction, Retention, Admin, Reassignments, Tiers]),
+    (Mirrors, &[Quotas, LogDirs, LostDisks, LostEnds, Corruption]),
+    // A restore brings back only tiered topics, and its cluster has a single controller.
+    (
+        Restores,
+        &[Racks, Producers, Groups, Pipelines, Compaction, Retention, Admin, Acls, Reassignments, Quotas, LogDirs],
+    ),
+    (Restores, &[DynamicQuorum, LostDisks, LostEnds, RollingRestarts, Corruption, CorruptMetadata]),
+    // A rack is destroyed without asking whether other faults have left enough copies.
+    (Racks, &[Admin, DynamicQuorum, LostDisks, LostEnds, Corruption, CorruptMetadata]),
+];
+
+impl Feature {
+    pub(super) fn is_fault(self) -> bool {
+        self >= Crashes
+    }
+
+    /// How many seeds enable it, among those that can.
+    fn percent(self) -> u8 {
+        match self {
+            Mirrors | Restores => 5,
+            Acls | Quotas | Retention | OpenFiles | RollingRestarts | VoterChanges | FailedDirs | LostBatches => 10,
+            Groups | Transactions | Pipelines | Compaction | Admin | Clocks | Pauses | FullDisks | LostEnds => 15,
+            Tiers | LogDirs | DynamicQuorum | Disconnects | LostDisks | CorruptMetadata => 20,
+            Corruption | NetworkPartitions | Producers => 30,
+            Racks | Reassignments | Crashes | PowerCuts | StoreFaults => 50,
+        }
+    }
+
+    fn fits(self, hosts: u8) -> bool {
+        match self {
+            Racks => hosts == 5,
+            Reassignments => hosts >= 4,
+            Restores => hosts <= 3,
+            Mirrors => hosts == 1 || hosts == 3,
+            LostDisks | LostEnds | CorruptMetadata => hosts >= 3,
+            DynamicQuorum | NetworkPartitions | RollingRestarts | VoterChanges => hosts >= 2,
+            _ => true,
+        }
+    }
+
+    fn requires(self) -> &'static [Self] {
+        match self {
+            Restores => &[Transactions, Tiers],
+            Pipelines => &[Transactions],
+            // A failed directory loses its unsynced writes.
+            FailedDirs => &[LogDirs, PowerCuts],
+            LostEnds => &[Producers],
+            VoterChanges => &[DynamicQuorum],
+            StoreFaults => &[Tiers],
+            LostBatches => &[Corruption],
+            _ => &[],
+        }
+    }
+
+    fn conflicts_with(self, other: Self) -> bool {
+        let is_listed = |one, other| CONFLICTS.iter().any(|(first, rest)| *first == one && rest.contains(&other));
+        is_listed(self, other) || is_listed(other, self)
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+/// Limits what a seed may choose.
+#[derive(Clone, Debug, Default)]
+pub struct Constraints {
+    pub hosts: Option<u8>,
+    pub with: Vec<Feature>,
+    pub without: Vec<Feature>,
+    /// How long the faults last, in percent of the usual time.
+    pub duration_percent: Option<u64>,
+    /// Replaces `milena.min.insync.racks=2`.
+    pub min_insync_racks: Option<u8>,
+}
+
+/// Constraints that no plan satisfies.
+#[derive(Debug, thiserror::Error)]
+#[error("no plan can have {0} together with the other options")]
+pub struct ConstraintError(Feature);
+
+/// What a seed has chosen.
+#[derive(Clone, Debug)]
+pub(super) struct Features {
+    pub(super) hosts: u8,
+    pub(super) enabled: SortedSet<Feature>,
+    /// Whether only one thing goes wrong, which is what users usually meet.
+    pub(super) is_single_fault: bool,
+}
+
+impl Features {
+    pub(super) fn draw(rng: &mut Rng, constraints: &Constraints) -> Result<Self, ConstraintError> {
+        let fits = |hosts: &u8| constraints.with.iter().all(|feature| feature.fits(*hosts));
+        let sizes: Vec<u8> = [1, 1, 1, 1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5].into_iter().filter(fits).collect();
+        let hosts = constraints.hosts.or(rng.choice(sizes)).unwrap_or(1);
+        let required_faults = constraints.with.iter().filter(|feature| feature.is_fault()).count();
+        let is_single_fault = chance(rng, 25) && required_faults <= 1;
+        let mut features = Self { hosts, enabled: SortedSet::new(), is_single_fault };
+        for &feature in &constraints.with {
+            features.enable(feature, constraints).then_some(()).ok_or(ConstraintError(feature))?;
+        }
+
+        let (mut faults, others): (Vec<_>, Vec<_>) = Feature::value_variants().iter().partition(|it| it.is_fault());
+        for feature in others {
+            if chance(rng, Self::percent(feature, &features)) {
+                features.enable(feature, constraints);
+            }
+        }
+        rng.shuffle(&mut faults);
+        let is_chosen: Vec<_> = faults.iter().map(|fault| chance(rng, Self::percent(*fault, &features))).collect();
+        for (&fault, is_chosen) in faults.iter().zip(is_chosen) {
+            if is_chosen && !(is_single_fault && features.has_fault()) {
+                features.enable(fault, constraints);
+            }
+        }
+        if !features.has_fault() {
+            features.enable_one(&faults, constraints);
+        }
+
+        // Tiers and corruption need records to work on.
+        let mut writers = vec![Producers, Transactions, Retention];
+        writers.extend([Compaction, Groups].into_iter().filter(|_| !features.has(Tiers)));
+        if !writers.iter().any(|writer| features.has(*writer)) {
+            writers.insert(0, pick(rng, &[Producers, Producers, writers[writers.len() - 1], Transactions]));
+            features.enable_one(&writers, constraints);
+        }
+        Ok(features)
+    }
+
+    /// The same for a cluster of another size.
+    pub(super) fn for_hosts(&self, hosts: u8) -> Self {
+        let enabled = self.enabled.iter().copied().filter(|feature| feature.fits(hosts)).collect();
+        Self { hosts, enabled, ..*self }
+    }
+
+    pub(super) fn has(&self, feature: Feature) -> bool {
+        self.enabled.contains(&feature)
+    }
+
+    fn has_fault(&self) -> bool {
+        self.enabled.iter().any(|feature| feature.is_fault())
+    }
+
+    /// Store faults are common wherever there is a store, but should not be the usual reason for having one.
+    fn percent(feature: Feature, chosen: &Self) -> u8 {
+        if feature == StoreFaults && !chosen.has(Tiers) { 0 } else { feature.percent() }
+    }
+
+    /// Enables a feature with its requirements. Returns whether that is possible.
+    fn enable(&mut self, feature: Feature, constraints: &Constraints) -> bool {
+        let added = || feature.requires().iter().copied().chain([feature]);
+        let is_possible = added().all(|new| {
+            new.fits(self.hosts)
+                && !constraints.without.contains(&new)
+                && !self.enabled.iter().any(|old| old.conflicts_with(new))
+        });
+        self.enabled.extend(added().filter(|_| is_possible));
+        is_possible
+    }
+
+    fn enable_one(&mut self, candidates: &[Feature], constraints: &Constraints) {
+        _ = candidates.iter().any(|feature| self.enable(*feature, constraints));
+    }
+}
