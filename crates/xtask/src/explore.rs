@@ -4,6 +4,7 @@
 //! here: seeds of the simulator, inputs of the fuzzer, and samples of Apache Kafka's tests. All of it runs at the
 //! lowest priority, so that it takes only the time that other work leaves.
 
+mod coverage;
 mod failures;
 mod fuzz;
 mod simulator;
@@ -22,10 +23,9 @@ use crate::{cargo, niced, target_directory};
 use failures::{Failure, Failures};
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "It fails if it finds something that crates/testing/sim/failing.tsv does not list.\n\n\
-                        Examples:\n  cargo xtask explore --minutes 30\n  \
+#[command(after_help = "Examples:\n  cargo xtask explore --minutes 30\n  \
                         cargo xtask explore --only sim --seeds 10000\n  \
-                        cargo xtask explore --only sim --modes tiers --minutes 10\n  \
+                        cargo xtask explore --only sim --with tiers --minutes 10\n  \
                         cargo xtask explore --only fuzz --minutes 60")]
 pub(crate) struct Options {
     /// How long it looks, without the time to compile
@@ -40,7 +40,7 @@ pub(crate) struct Options {
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Part {
-    /// The simulator, in all its modes
+    /// The simulator
     Sim,
     /// The fuzzer
     Fuzz,
@@ -63,7 +63,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let parts: Vec<Part> = Part::value_variants().iter().filter(is_wanted).copied().collect();
     ensure!(options.minutes.is_some() || parts == [Part::Sim], "only the simulator has --seeds: add --minutes");
     let weights: u32 = parts.iter().map(|part| part.weight()).sum();
-    let mut failures = Failures::read()?;
+    let mut failures = Failures::default();
     for part in parts {
         let time = options.minutes.map(|minutes| Duration::from_secs(60) * minutes * part.weight() / weights);
         match part {
@@ -72,8 +72,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
             Part::KafkaTests => kafka_tests(time.unwrap_or_default(), &mut failures)?,
         }
     }
-    print!("\n== summary\n{}", failures.summary());
-    Ok(ExitCode::from(u8::from(failures.has_new())))
+    print!("\n== summary\n{failures}");
+    Ok(ExitCode::from(u8::from(!failures.is_empty())))
 }
 
 /// Runs one sample of Apache Kafka's tests after the other; at least one.
@@ -93,7 +93,7 @@ fn kafka_tests(time: Duration, failures: &mut Failures) -> Result<()> {
             Err(error) => {
                 println!("the nodes' logs are in {}", scratch.keep().display());
                 let command = format!("cargo xtask test --only kafka-tests --kafka-tests-seed {seed}");
-                failures.add(Failure { command, what: format!("{error:#}") });
+                failures.add(Failure { group: "Kafka's tests".to_owned(), what: format!("{error:#}"), command });
             }
         }
         if begin.elapsed() >= time {

@@ -49,7 +49,7 @@ pub(super) fn run(time: Duration, failures: &mut Failures) -> Result<()> {
         } else {
             let (what, input) = failure(&log);
             let command = format!("{} {input}", binaries.join(target).display());
-            failures.add(Failure { command, what: format!("{target}: {what}") });
+            failures.add(Failure { group: format!("fuzz target {target}"), what, command });
         }
     }
     Ok(())
