@@ -46,14 +46,24 @@ impl Node {
 
     /// Takes the result of a sync, and completes what waited for it.
     pub(super) fn end_sync(&self, partition: &Arc<Partition>, job: &SyncJob, result: Result<(), DiskError>) {
+        let is_synced = result.is_ok();
         self.apply_effects(partition, partition.end_sync(job, result));
-        self.replicas.fetchers.synced(partition);
+        self.resume_fetching(partition, is_synced);
     }
 
     /// The same for a sync of the journal.
     pub(super) fn end_small_sync(&self, partition: &Arc<Partition>, job: Box<SyncJob>, result: Result<(), DiskError>) {
+        let is_synced = result.is_ok();
         self.apply_effects(partition, partition.end_small_sync(job, result));
-        self.replicas.fetchers.synced(partition);
+        self.resume_fetching(partition, is_synced);
+    }
+
+    /// After a sync that lacked disk space or a file descriptor, the fetcher keeps its backoff. Otherwise it would
+    /// request the next sync at once, and spin until the shortage ends.
+    fn resume_fetching(&self, partition: &Arc<Partition>, is_synced: bool) {
+        if is_synced || partition.is_offline() {
+            self.replicas.fetchers.synced(partition);
+        }
     }
 
     /// Does what was left because partitions were [stalled](server_common::DiskLock). Returns when to do it again.

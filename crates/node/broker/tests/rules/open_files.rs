@@ -164,6 +164,24 @@ fn a_cluster_elects_leaders_and_cuts_logs_although_files_run_short() {
     cluster.until("equal logs", |cluster| all_run(cluster) && are_equal(cluster, &["before"]));
 }
 
+#[test]
+fn a_follower_whose_sync_fails_backs_off() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("milena.durability", "power-loss"), ("internal.segment.bytes", "100")]);
+    assert_eq!(produce(&mut cluster, 0, -1, &["first"]), ErrorCode::NONE);
+    // The record goes into a new segment, whose directory then cannot be opened for the sync.
+    let (disk, short) = (cluster.members[1].disk.clone(), cluster.members[1].disk.clone());
+    disk.before_write("00000000000000000001.log", move || short.run_short(0, 0));
+    assert_eq!(produce(&mut cluster, 0, 1, &["second"]), ErrorCode::NONE);
+    // Long enough for the sync to become overdue, and be requested again.
+    cluster.pass(1600);
+    let attempts = disk.descriptors().expect("it has some").shortages();
+    assert!((1..50).contains(&attempts), "{attempts} attempts to open a file");
+    disk.end_shortage();
+    assert_eq!(produce(&mut cluster, 0, -1, &["third"]), ErrorCode::NONE);
+}
+
 /// Two replicas lose an acknowledged record in a power cut, and the third cannot open its log for a while.
 fn the_longest_log_opens_late(level: MetadataVersion) {
     for longest in 0..3 {
