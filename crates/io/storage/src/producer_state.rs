@@ -297,8 +297,8 @@ impl ProducerStates {
             let Some(producer) = self.producers.get_mut(id).filter(|known| known.epoch == later.epoch) else {
                 continue;
             };
-            let is_last =
-                |batch: &BatchMeta| producer.batches().last().is_some_and(|last| last.last_offset == batch.last_offset);
+            let place = |batch: &BatchMeta| (batch.last_offset, batch.last_sequence);
+            let is_last = |batch: &BatchMeta| producer.batches().last().map(place) == Some(place(batch));
             if let Some(at) = later.batches().iter().position(is_last).filter(|at| *at >= producer.count) {
                 (producer.batches, producer.count) = (later.batches, at + 1);
                 producer.batches[at + 1..].fill(BatchMeta::default());

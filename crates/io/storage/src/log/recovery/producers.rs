@@ -59,7 +59,8 @@ impl Log {
             Err(error) if error.is_unreadable() => (error.is_missing(), None),
             Err(error) => return Err(error),
         };
-        let own = own.filter(|own| Some(own.lineage) == lineage && (first..=self.end).contains(&own.end));
+        let mut own = own.filter(|own| Some(own.lineage) == lineage && own.end >= first);
+        let before_loss = own.take_if(|own| own.end > self.end);
         let usable = own.is_some();
         let young = absent && lineage.is_some();
         let has_first = first == Offset::ZERO || snapshots.contains(&first);
@@ -71,9 +72,9 @@ impl Log {
             self.note_no_snapshot(Offset(i64::MAX));
             (first, ProducerStates::default())
         });
-        // Before a truncation, this is all that the log knew.
+        // This is all that the log knew before it was truncated, or lost its end.
         let known = std::mem::replace(&mut self.producers, states);
-        self.producers.recall_earlier_batches(&known);
+        self.producers.recall_earlier_batches(&before_loss.map_or(known, |own| own.producers));
         let at_stored_end = self.replay_producers(from.max(first), stored_end)?;
         if usable && from >= stored_end {
             return Ok(());

@@ -50,6 +50,22 @@ fn missing_segments_do_not_expire_with_the_segment_before_them() {
 }
 
 #[test]
+fn a_log_that_lost_its_last_batch_recognizes_retries_of_the_earlier_ones() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let config = LogConfig { segment_bytes: 1, ..LogConfig::default() };
+    let mut log = node.open(config);
+    let sent: Vec<_> = (0..5).map(|sequence| sequenced(1, 0, sequence, 1)).collect();
+    sent.iter().for_each(|batch| _ = append(&mut log, batch).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    node.disk.open(&node.path(&segment_name(Offset(4))), Open::Existing).unwrap().truncate(0).unwrap();
+    let mut log = open_shortened(&mut node, config);
+    for (offset, batch) in (0..).zip(&sent) {
+        assert_eq!(append(&mut log, batch).map(|appended| appended.offsets.start), Ok(Offset(offset)));
+    }
+}
+
+#[test]
 fn a_restart_during_a_repair_forgets_no_aborted_transaction() {
     let (mut node, mut log) = filled(&FaultDisk::new(1), false);
     let (before, bases) = (content(&node, &mut log), log.segment_bases().collect::<Vec<_>>());
