@@ -174,7 +174,8 @@ impl RemoteLogManager {
         Err(ReadError::RemoteUnavailable)
     }
 
-    /// The copy that has an offset, and where it ends. `None` while the metadata topic is being read.
+    /// The copy that has an offset, and where it ends. `None` while the metadata topic is being read, or the log start
+    /// offset has yet to follow a deletion.
     fn serving(
         &self,
         key: PartitionKey,
@@ -191,6 +192,10 @@ impl RemoteLogManager {
         }
         if let Some(serving) = cache.copies.get(&key).and_then(|copies| copies.serving(epochs, offset)) {
             return Ok(Some((cache.name(key, serving.copy), serving.until)));
+        }
+        if cache.copies.get(&key).is_some_and(|copies| copies.is_expired(offset)) {
+            protocol::mark!("tiers.awaits-log-start");
+            return Ok(None);
         }
         if cache.incomplete.insert(key) {
             let (topic, copies) =

@@ -544,6 +544,13 @@ impl Copies {
         Some(end.unwrap_or(self.deleted)).filter(|end| *end > Offset::ZERO).map(|end| end.plus(-1))
     }
 
+    /// Whether retention has deleted the copy of an offset that none [serves](Self::serving). The log start offset is
+    /// then about to pass it: this replica may have become the leader before it heard of the new one.
+    #[must_use]
+    pub fn is_expired(&self, offset: Offset) -> bool {
+        offset < self.deleted
+    }
+
     /// Where the log should begin, because older records exceed its retention.
     ///
     /// # Arguments
