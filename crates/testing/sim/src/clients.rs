@@ -1,6 +1,4 @@
-//! The clients of a run: producers (idempotent, careless and transactional), readers, group members, copiers that
-//! consume and produce in transactions, an administrator, and a guest with its guard. Topics in the ledger
-//! add a writer of keys, a verifier and an operator.
+//! The clients that run the [workloads](crate::plan::Workload) of a plan.
 
 pub(crate) mod admin;
 pub(crate) mod auditor;
@@ -11,6 +9,7 @@ mod membership;
 mod operator;
 pub(crate) mod producer;
 pub(crate) mod reader;
+pub(crate) mod share_consumer;
 pub(crate) mod transactional;
 pub(crate) mod transactor;
 mod updater;
@@ -24,6 +23,7 @@ pub(crate) use member::Member;
 pub(crate) use operator::Operator;
 pub(crate) use producer::Producer;
 pub(crate) use reader::Reader;
+pub(crate) use share_consumer::ShareConsumer;
 pub(crate) use transactor::Transactor;
 pub(crate) use updater::Updater;
 pub(crate) use verifier::Verifier;

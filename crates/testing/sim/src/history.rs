@@ -36,6 +36,7 @@ mod copies;
 mod facts;
 mod ledger;
 mod log;
+mod shares;
 mod transactions;
 
 pub(crate) use copies::{Copies, value as copy_value};
@@ -89,6 +90,8 @@ pub(crate) struct History {
     pub(crate) copies: Copies,
     /// All committed records of some topics.
     pub(crate) ledger: Ledger,
+    /// The records of the share group.
+    pub(crate) shares: shares::Shares,
     /// Whether the guest may write.
     pub(crate) admission: Admission,
     /// What is known about the cluster's topics and configs.

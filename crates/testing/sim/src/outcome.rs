@@ -27,6 +27,8 @@ pub enum Check {
     Offsets,
     /// Transactions are atomic, and each record is copied once.
     Transactions,
+    /// A share group gets committed records, and none that it has accepted.
+    ShareGroups,
     /// Acknowledged changes to topics and configs last.
     Metadata,
     /// All nodes have the same committed metadata, and an epoch has one controller.

@@ -131,6 +131,8 @@ pub(crate) enum Workload {
     Audit { topic: String, pace_ms: u64 },
     /// Copies them exactly once, as the members of a consumer group, and reads the copies.
     Copy { from: String, to: String, members: u8, pace_ms: u64 },
+    /// Reads the first partition as the members of a share group.
+    Share { topic: String, members: u8, pace_ms: u64 },
     /// Reads at random offsets, and compares the responses with the ledger.
     Verify { pace_ms: u64 },
     /// Trims these topics of the ledger, moves replicas between directories, and discards holes too early.
@@ -251,7 +253,7 @@ impl Cluster {
         for workload in &self.workloads {
             workload.topics().into_iter().try_for_each(|name| topic(name).map(drop))?;
             match workload {
-                Workload::Update { .. } | Workload::Maintain { .. } => {
+                Workload::Update { .. } | Workload::Share { .. } | Workload::Maintain { .. } => {
                     workload.topics().into_iter().try_for_each(in_ledger)?;
                 }
                 Workload::Administer { topics, .. } => require(!topics.is_empty(), "topic to administer".into())?,
@@ -305,6 +307,7 @@ impl Workload {
             | Self::Commit { topic, .. }
             | Self::Transact { topic, .. }
             | Self::Audit { topic, .. }
+            | Self::Share { topic, .. }
             | Self::Authorize { topic, .. } => vec![topic],
             Self::Copy { from, to, .. } => vec![from, to],
             Self::Verify { .. } | Self::Balance => Vec::new(),

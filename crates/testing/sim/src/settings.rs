@@ -40,13 +40,12 @@ pub(crate) fn node_config(host: usize, plan: &Cluster) -> Result<ServerConfig, S
     if let Some(rack) = node.rack {
         set("broker.rack", &format!("rack-{rack}"));
     }
-    for topic in ["offsets.topic", "transaction.state.log"] {
+    for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
         set(&format!("{topic}.num.partitions"), "1");
         set(&format!("{topic}.replication.factor"), if plan.nodes.len() >= 3 { "3" } else { "1" });
     }
     set("transaction.state.log.min.isr", "1");
     set("transaction.max.timeout.ms", &TRANSACTION_MS.to_string());
-    set("share.coordinator.state.topic.replication.factor", "1");
     set("share.coordinator.state.topic.min.isr", "1");
     set("group.initial.rebalance.delay.ms", "0");
     set("group.consumer.min.session.timeout.ms", "1000");
@@ -54,6 +53,11 @@ pub(crate) fn node_config(host: usize, plan: &Cluster) -> Result<ServerConfig, S
     set("group.consumer.min.heartbeat.interval.ms", "100");
     set("group.consumer.heartbeat.interval.ms", "500");
     set("group.consumer.assignment.interval.ms", "100");
+    set("group.share.assignment.interval.ms", "100");
+    set("group.share.min.record.lock.duration.ms", "1000");
+    set("group.share.record.lock.duration.ms", "2000");
+    set("group.share.delivery.count.limit", "10");
+    set("group.share.initialize.retry.interval.ms", "1000");
     set("auto.create.topics.enable", "false");
     set("log.retention.ms", "-1");
     // Compaction pauses for this long after every start.

@@ -127,6 +127,10 @@ impl Connection {
         self.pipeline = Pipeline::default();
     }
 
+    pub(crate) fn has_pending_response(&self) -> bool {
+        !self.pipeline.is_empty()
+    }
+
     /// Whether the other end is gone and nothing is left to do.
     fn is_finished(&self) -> bool {
         !self.is_open && self.arriving == 0 && self.inbox.is_empty() && self.pipeline.is_empty()

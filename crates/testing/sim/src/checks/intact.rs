@@ -10,7 +10,10 @@ use std::{
     sync::Arc,
 };
 
-use metadata::{image::PartitionImage, topic_name::REMOTE_LOG_METADATA};
+use metadata::{
+    image::PartitionImage,
+    topic_name::{REMOTE_LOG_METADATA, SHARE_GROUP_STATE},
+};
 use protocol::types::{BrokerId, LeaderEpoch, Offset};
 use replica_manager::Partition;
 
@@ -150,8 +153,11 @@ impl World {
         }
         self.learn_committed(host, log, partition)?;
         let (committed, copies) = (&mut self.history.ledger.logs[log], &mut self.replicas[log]);
-        if committed.name == REMOTE_LOG_METADATA && partition.check_leader(LeaderEpoch::NONE).is_ok() {
-            // Its leader trims the events of remote segments that are gone, and no client asks for that.
+        committed.leader_epochs.insert(self.nodes[host], partition.leader_epoch());
+        if [REMOTE_LOG_METADATA, SHARE_GROUP_STATE].contains(&&*committed.name)
+            && partition.check_leader(LeaderEpoch::NONE).is_ok()
+        {
+            // Its leader trims the records that are no longer needed, and no client asks for that.
             committed.trim_requested = committed.trim_requested.max(start.0);
         }
         if committed.is_tiered {

@@ -17,6 +17,7 @@ use crate::{
     plan::{Harm, PartitionName, Workload},
     random::pick,
     segments::{Batch, Replica, Segment, overlap},
+    wires::Connection,
     world::World,
 };
 
@@ -129,11 +130,23 @@ impl World {
         let started_ns = if one.node.is_some() { one.born_ns } else { u64::MAX };
         // A paused node does not notice that its tail gets older.
         let running_ns = if one.is_paused { now_ns } else { one.resumed_ns };
+        let is_being_sent = self.may_hold_verified_records(host, log);
         move |batch| {
             let is_verified =
                 batch.written_ns < started_ns || batch.written_ns.max(running_ns) + VERIFIED_AFTER_NS <= now_ns;
-            batch.is_intact() && batch.offsets.end <= recovery_point && is_verified
+            batch.is_intact() && batch.offsets.end <= recovery_point && is_verified && !is_being_sent
         }
+    }
+
+    /// Records go from the file to the socket without a copy, so nothing verifies them again once they are part of a
+    /// response. Only a ShareFetch response waits after that, until its acknowledgements are committed.
+    fn may_hold_verified_records(&self, host: usize, log: usize) -> bool {
+        let name = &self.history.ledger.logs[log].name;
+        let is_shared =
+            self.plan.workloads.iter().any(|it| matches!(it, Workload::Share { topic, .. } if topic == name));
+        let workers = self.clients.iter().filter(|one| is_shared && one.client.name().starts_with("worker"));
+        let mut connections = workers.filter_map(|one| self.connections.get(one.connections.get(&host)?));
+        connections.any(Connection::has_pending_response)
     }
 
     /// Corrupts the batch at `offset`, or any. `is_lossy`: that may be the last copy.

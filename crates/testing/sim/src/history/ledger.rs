@@ -43,6 +43,8 @@ pub(crate) struct CommittedLog {
     pub(crate) retention_ms: Option<i64>,
     pub(crate) is_compacted: bool,
     pub(crate) is_tiered: bool,
+    /// The leader epoch that each replica has applied.
+    pub(crate) leader_epochs: SortedMap<BrokerId, LeaderEpoch>,
     /// The highest offset before which records have expired or a client has asked to delete them, and the highest
     /// acknowledged one.
     pub(crate) trim_requested: i64,

@@ -29,6 +29,8 @@ pub enum Feature {
     Transactions,
     /// Exactly-once copies by a consumer group
     Pipelines,
+    /// Share consumers
+    ShareGroups,
     /// A compacted topic with tombstones
     Compaction,
     /// Time-based retention
@@ -90,13 +92,13 @@ use Feature::*;
 const CONFLICTS: &[(Feature, &[Feature])] = &[
     // Mirrors have their own clients and ledger, which assume one plain topic and clusters that keep their disks.
     (Mirrors, &[Restores, Racks, Producers, Groups, Transactions, Compaction, Retention, Admin, Reassignments, Tiers]),
-    (Mirrors, &[Quotas, LogDirs, LostDisks, LostEnds, Corruption]),
+    (Mirrors, &[ShareGroups, Quotas, LogDirs, LostDisks, LostEnds, Corruption]),
     // A restore brings back only tiered topics, and its cluster has a single controller.
     (
         Restores,
         &[Racks, Producers, Groups, Pipelines, Compaction, Retention, Admin, Acls, Reassignments, Quotas, LogDirs],
     ),
-    (Restores, &[DynamicQuorum, LostDisks, LostEnds, RollingRestarts, Corruption, CorruptMetadata]),
+    (Restores, &[ShareGroups, DynamicQuorum, LostDisks, LostEnds, RollingRestarts, Corruption, CorruptMetadata]),
     // A rack is destroyed without asking whether other faults have left enough copies.
     (Racks, &[Admin, DynamicQuorum, LostDisks, LostEnds, Corruption, CorruptMetadata]),
 ];
@@ -110,6 +112,7 @@ impl Feature {
     fn percent(self) -> u8 {
         match self {
             Mirrors | Restores => 5,
+            ShareGroups => 8,
             Acls | Quotas | Retention | OpenFiles | RollingRestarts | VoterChanges | FailedDirs | LostBatches => 10,
             Groups | Transactions | Pipelines | Compaction | Admin | Clocks | Pauses | FullDisks | LostEnds => 15,
             Tiers | LogDirs | DynamicQuorum | Disconnects | LostDisks | CorruptMetadata => 20,
@@ -212,7 +215,7 @@ impl Features {
         }
 
         // Tiers and corruption need records to work on.
-        let mut writers = vec![Producers, Transactions, Retention];
+        let mut writers = vec![Producers, Transactions, ShareGroups, Retention];
         writers.extend([Compaction, Groups].into_iter().filter(|_| !features.has(Tiers)));
         if !writers.iter().any(|writer| features.has(*writer)) {
             writers.insert(0, pick(rng, &[Producers, Producers, writers[writers.len() - 1], Transactions]));

@@ -2,7 +2,7 @@
 //! common in another: tiny segments, slow fsyncs, a metadata snapshot every few records.
 
 use fastrand::Rng;
-use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, TRANSACTION_STATE};
+use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use protocol::sorted::SortedSet;
 
 use super::{
@@ -110,7 +110,8 @@ impl Generator<'_> {
         self.cluster.latency_us = self.pick(&[1, 500, 5_000]);
         self.cluster.scheduling_delay_us = self.pick(&[1, 2_000, 30_000]);
         self.cluster.dynamic_quorum = self.has(DynamicQuorum);
-        let may_be_local = self.hosts() == 1 && !self.has_any(&[Restores, StoreFaults, Corruption, Retention]);
+        let may_be_local =
+            self.hosts() == 1 && !self.has_any(&[Restores, StoreFaults, Corruption, Retention, ShareGroups]);
         let store = if may_be_local && self.rng.bool() { RemoteStore::Local } else { RemoteStore::Shared };
         self.cluster.remote_store = self.has(Tiers).then_some(store);
         for host in 0..self.features.hosts {
@@ -157,6 +158,12 @@ impl Generator<'_> {
         if self.has(Groups) {
             let (topic, members) = (self.add_topic("consumed", 3, false, &[]), self.pick(&[0, 0, 1, 2, 3]));
             self.add(|pace_ms| Workload::Commit { topic, members, pace_ms });
+        }
+        if self.has(ShareGroups) {
+            let topic = self.add_deleting_topic("queue", 1, true, &[("internal.segment.bytes", "800")]);
+            let members = self.rng.u8(1..=3);
+            self.add(|pace_ms| Workload::Update { topic: topic.clone(), pace_ms });
+            self.add(|pace_ms| Workload::Share { topic, members, pace_ms });
         }
         if self.has(Compaction) {
             let topic = self.add_compacted_topic("keyed", true);
@@ -208,7 +215,10 @@ impl Generator<'_> {
         if self.has(Transactions) {
             self.add_compacted_topic(TRANSACTION_STATE, ledger);
         }
-        if self.has_any(&[Groups, Pipelines]) {
+        if self.has(ShareGroups) {
+            self.add_topic(SHARE_GROUP_STATE, 1, ledger, &[("retention.ms", "-1"), ("internal.segment.bytes", "2000")]);
+        }
+        if self.has_any(&[Groups, Pipelines, ShareGroups]) {
             self.add_compacted_topic(CONSUMER_OFFSETS, ledger);
         }
     }
@@ -281,7 +291,7 @@ impl Generator<'_> {
             self.cluster.workloads.push(Workload::Maintain { topics, pace_ms: 600 });
         }
         // Without tagged fields, a source cannot show that it lacks a record, or that it has removed it.
-        let loses_records = self.has_any(&[LostBatches, Compaction, Retention, Groups, Transactions]);
+        let loses_records = self.has_any(&[LostBatches, Compaction, Retention, Groups, ShareGroups, Transactions]);
         if self.has(Corruption) && !loses_records && self.hosts() > 1 && self.rng.bool() {
             self.cluster.old_peer = Some(self.node_id());
         }
@@ -290,8 +300,9 @@ impl Generator<'_> {
     /// Whether the clients can continue after a topic of the ledger has lost records.
     fn is_expendable(&self, topic: &Topic) -> bool {
         let is_vital = match &*topic.name {
-            TRANSACTION_STATE | REMOTE_LOG_METADATA => true,
-            CONSUMER_OFFSETS | "transactional" | "copies" => self.has(Pipelines),
+            TRANSACTION_STATE | REMOTE_LOG_METADATA | SHARE_GROUP_STATE | "queue" => true,
+            CONSUMER_OFFSETS => self.has_any(&[Pipelines, ShareGroups]),
+            "transactional" | "copies" => self.has(Pipelines),
             _ => false,
         };
         topic.ledger && !is_vital

@@ -1,12 +1,13 @@
 //! The beginning of a run: the nodes are formatted and find each other, and the plan's topics and clients are created.
 
 use fastrand::Rng;
+use metadata::config::ResourceType;
 use protocol::{
     ErrorCode,
     messages::{
         alter_client_quotas::{AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
-        incremental_alter_configs::IncrementalAlterConfigsRequest,
+        incremental_alter_configs::{AlterConfigsResource, IncrementalAlterConfigsRequest},
     },
     types::{BrokerId, Uuid},
 };
@@ -17,6 +18,7 @@ use super::{
     requests::{alter_configs, answer},
 };
 use crate::{
+    clients::share_consumer,
     history::{CommittedLog, TopicFact},
     host::{Host, true_time},
     outcome::{Check, Checked, Violation},
@@ -135,11 +137,21 @@ impl World {
     }
 
     fn set_dynamic_configs(&mut self) -> Result<(), Violation> {
-        if self.plan.dynamic_configs.is_empty() {
+        let configs = self.plan.dynamic_configs.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+        let mut request = alter_configs(None, configs);
+        if self.plan.workloads.iter().any(|workload| matches!(workload, Workload::Share { .. })) {
+            let reset = alter_configs(None, [("share.auto.offset.reset".to_owned(), Some("earliest".to_owned()))]);
+            request.resources.extend(reset.resources.into_iter().map(|resource| AlterConfigsResource {
+                resource_type: ResourceType::Group.code(),
+                resource_name: share_consumer::GROUP.into(),
+                ..resource
+            }));
+        }
+        request.resources.retain(|resource| !resource.configs.is_empty());
+        if request.resources.is_empty() {
             return Ok(());
         }
-        let configs = self.plan.dynamic_configs.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
-        let frame = self.ask_controller(&alter_configs(None, configs), 1)?;
+        let frame = self.ask_controller(&request, 1)?;
         let response = answer::<IncrementalAlterConfigsRequest<'_>>(&frame, 1).or_fail(Check::Setup)?;
         match response.responses.iter().find(|resource| resource.error_code != ErrorCode::NONE) {
             Some(resource) => Err(Check::Setup.fails(format_args!("a config cannot be set: {resource:?}"))),

@@ -7,7 +7,8 @@ use super::{Participant, World};
 use crate::{
     client::Client,
     clients::{
-        Admin, Auditor, Copier, Guard, Guest, Member, Operator, Producer, Reader, Transactor, Updater, Verifier,
+        Admin, Auditor, Copier, Guard, Guest, Member, Operator, Producer, Reader, ShareConsumer, Transactor, Updater,
+        Verifier,
     },
     history::History,
     plan::Workload,
@@ -58,6 +59,13 @@ impl World {
                     });
                 }
                 self.add_auditor(topics[1], true, pace_ms);
+            }
+            Workload::Share { members, pace_ms, .. } => {
+                for _ in 0..members.max(1) {
+                    self.add_client("worker", |name, history, _| {
+                        ShareConsumer::new(name, topics[0], pace_ms * 1000, history)
+                    });
+                }
             }
             Workload::Verify { pace_ms } => {
                 self.add_client("verifier", |name, _, _| Verifier::new(name, pace_ms * 1000))

@@ -45,13 +45,14 @@ const HARMS: [Harm; 16] = {
 };
 
 /// The marks after which a fault is worth trying, and the feature that leads to each.
-const TRIGGERS: [(&str, Option<Feature>); 16] = [
+const TRIGGERS: [(&str, Option<Feature>); 17] = [
     ("replication.", None),
     ("controller.", None),
     ("quorum.", None),
     ("recovery.", Some(PowerCuts)),
     ("coordinator.", Some(Transactions)),
     ("coordinator.", Some(Groups)),
+    ("coordinator.", Some(ShareGroups)),
     ("compaction.", Some(Compaction)),
     ("retention.", Some(Tiers)),
     ("retention.", Some(Retention)),
