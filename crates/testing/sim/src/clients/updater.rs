@@ -73,8 +73,11 @@ impl Client for Updater {
             }
             self.links.pause(cx, self.pace_us);
         }
-        if self.links.is_free() && !cx.is_ending {
-            self.send(cx);
+        match self.links.is_free() {
+            // A slow follower with tiny segments might never catch up otherwise.
+            true if cx.is_calm => self.links.pause(cx, self.pace_us),
+            true if !cx.is_ending => self.send(cx),
+            _ => {}
         }
     }
 
