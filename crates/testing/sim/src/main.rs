@@ -6,6 +6,10 @@ use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use milena_sim::{Constraints, Feature, NODES_MAX, Plan, Summary, Violation, replay, run};
 
+/// A run allocates for every event, and glibc's allocator would take a tenth of its time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The value of `--steps` that stands for the usual duration.
 const USUAL_STEPS: u64 = 3000;
 
