@@ -14,6 +14,7 @@ use crate::{
 
 mod agreement;
 pub(crate) mod backlog;
+mod commits;
 mod coordinators;
 mod health;
 mod intact;
@@ -41,16 +42,21 @@ impl World {
     /// The checks that follow every event.
     pub(crate) fn check_nodes(&mut self) -> Result<(), Violation> {
         let (is_cluster, corrupted) = (self.is_cluster(), self.corrupted_topics());
+        let mut has_broker_changed = false;
         for (i, host) in self.hosts.iter_mut().enumerate() {
-            if !host.has_changed_since(Look::Checks) {
+            if !host.has_changed_since(Look::Quorum) {
                 continue;
             }
+            let is_broker_due = host.has_changed_since(Look::Broker);
             let Some(node) = host.node.as_ref().filter(|_| host.is_dead().is_none()) else { continue };
             if let Some(trouble) = node.trouble() {
                 return Err(Check::Node.fails(format_args!("the node on host {i} cannot go on: {trouble}")));
             }
-            self.checks.partitions.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Partitions)?;
-            self.checks.coordinators.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Coordinators)?;
+            if is_broker_due {
+                has_broker_changed = true;
+                self.checks.partitions.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Partitions)?;
+                self.checks.coordinators.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Coordinators)?;
+            }
             if is_cluster {
                 self.checks.quorum.check(i, node).or_fail(Check::Quorum)?;
             }
@@ -61,7 +67,7 @@ impl World {
             self.history.note_late_deletions(|name| image.topics.by_name(name).is_some());
         }
         self.check_copies(&corrupted).or_fail(Check::RemoteCopies)?;
-        self.check_in_sync().or_fail(Check::Replication)
+        self.check_in_sync(has_broker_changed).or_fail(Check::Replication)
     }
 
     /// Only the ledger checks these topics. Reading them through a node would show it the corruption.

@@ -62,7 +62,11 @@ impl Cx<'_> {
 
     /// The longest pause of a consumer. After the faults it catches up quickly, because the run waits for it.
     pub(crate) fn consumer_pace_us(&self, pace_us: u64, has_progressed: bool) -> u64 {
-        if self.is_ending && has_progressed { pace_us.min(2_000) } else { pace_us }
+        match (self.is_ending, has_progressed) {
+            (true, true) => pace_us.min(2_000),
+            (true, false) => pace_us.min(300_000),
+            (false, _) => pace_us,
+        }
     }
 
     /// Writes a line to the trace.

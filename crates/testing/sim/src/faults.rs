@@ -146,6 +146,9 @@ impl World {
             FaultKind::Isolate { from, one_way } => self.isolate(hosts, *from, *one_way, for_ns),
             FaultKind::SetClock { offset_ms } => each(&|world, host| world.set_clock(host, *offset_ms)),
             FaultKind::FillDisk { free_bytes } => each(&|world, host| world.fill_disk(host, *free_bytes, for_ns)),
+            FaultKind::ExceedQuota { after_writes } => {
+                each(&|world, host| world.exceed_quota(host, *after_writes, for_ns))
+            }
             FaultKind::FailDir => each(&Self::fail_dir),
             FaultKind::ExhaustFiles { left } => each(&|world, host| world.exhaust_files(host, *left, for_ns)),
             FaultKind::BackUp => each(&Self::back_up),

@@ -11,6 +11,7 @@
 //! | acknowledged and read records survive a crash | a lost write |
 //! | in `power-loss` topics, records read, or acknowledged with acks=all, survive power cuts, too | a lost write |
 //! | a new leader has them all, unless more nodes died than the topic's durability covers | a lost write |
+//! | after an unclean election, it has at least those that it had in sync itself | a lost write |
 //! | the high watermark never falls, except where a power cut took records from a `process-crash` topic | |
 //! | deleted records stay deleted, and no others disappear | |
 //! | a committed offset never falls once it was acknowledged or read | an offset that regressed |
@@ -71,6 +72,8 @@ pub(crate) struct Topic {
     pub(crate) is_replicated: bool,
     /// Whether its records have to survive the loss of a rack, whichever replicas were in sync.
     pub(crate) survives_rack_loss: bool,
+    /// Whether a replica that is not in sync may become the leader, so that committed records are lost.
+    pub(crate) allows_unclean_elections: bool,
     /// Whether to skip the checks that read its logs through the nodes. It may be deleted, is in the ledger, or has
     /// records that belong to no [`Lane`].
     pub(crate) skips_record_checks: bool,
@@ -222,6 +225,7 @@ impl History {
             is_power_loss,
             is_replicated: false,
             survives_rack_loss: false,
+            allows_unclean_elections: false,
             skips_record_checks: false,
             partitions,
         });
@@ -243,6 +247,18 @@ impl History {
                 .for_each(|topic| topic.skips_record_checks = true);
             false
         });
+    }
+
+    /// Forgets what a disaster may have taken back, which is everything but the outcome of transactions.
+    pub(crate) fn start_over(&mut self) {
+        self.transactions.lose_records();
+        self.committed.clear();
+        self.ledger = Ledger { was_corrupted: self.ledger.was_corrupted, ..Ledger::default() };
+        self.facts.topics.values_mut().for_each(|fact| *fact = TopicFact::Doubtful);
+        self.facts.max_message_bytes.clear();
+        for topic in &mut self.topics {
+            (topic.skips_record_checks, topic.survives_rack_loss) = (true, false);
+        }
     }
 
     /// Adds a lane. Returns its index.
@@ -299,7 +315,9 @@ impl History {
     /// Notes a high watermark that a reader received.
     pub(crate) fn high_watermark(&mut self, topic: usize, partition: usize, offset: i64) {
         let log = &mut self.topics[topic].partitions[partition];
-        log.high_watermark = log.high_watermark.max(offset);
+        if !log.is_forked() {
+            log.high_watermark = log.high_watermark.max(offset);
+        }
     }
 
     fn learn(&mut self, topic: usize, partition: usize, offset: i64, value: u64, kept: Kept, how: &str) {
@@ -348,8 +366,11 @@ impl History {
             );
         }
         let known = &mut self.topics[topic];
-        let is_power_loss = known.is_power_loss;
-        if let Err(problem) = known.partitions[partition].succeed(host, seen, is_power_loss, elsewhere) {
+        let (is_power_loss, log) = (known.is_power_loss, &mut known.partitions[partition]);
+        if known.allows_unclean_elections {
+            log.excuse_all_but(host);
+        }
+        if let Err(problem) = log.succeed(host, seen, is_power_loss, elsewhere) {
             let message = format!("{}-{partition}: {problem}", known.name);
             self.fail(Check::Durability, message);
         }

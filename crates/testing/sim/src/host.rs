@@ -75,10 +75,12 @@ pub(crate) enum Look {
     Workers,
     /// The post: perhaps it has something to say to another node.
     Post,
+    /// The checks of its metadata log. The others need not look after [Raft traffic](Host::acts_in_quorum).
+    Quorum,
     /// Whoever compares new leaders.
     Leaders,
-    /// The checks.
-    Checks,
+    /// The checks of its partitions and coordinators.
+    Broker,
     /// The check that compares it with the remote store.
     Store,
     /// The check that its disk keeps intact records.
@@ -140,10 +142,8 @@ pub(crate) struct Host {
     slowness: u64,
     /// Where its metadata log began when its node started.
     pub(crate) log_began_at: Offset,
-    /// How often its node may have done something.
-    acts: u64,
-    /// The same when each [`Look`] was taken.
-    looked: [u64; 7],
+    /// For each [`Look`], whether its node may have done something since.
+    has_changed: [bool; 8],
     /// When the node that runs started.
     pub(crate) born_ns: u64,
     hands: Vec<Hand>,
@@ -192,8 +192,7 @@ impl Host {
             clock_drift_ppm: planned.clock_drift_ppm,
             slowness: if planned.slow { 10 } else { 1 },
             log_began_at: Offset::ZERO,
-            acts: 0,
-            looked: [0; 7],
+            has_changed: Default::default(),
             born_ns: 0,
             hands: Vec::new(),
             health_checks: HealthChecks::default(),
@@ -205,12 +204,17 @@ impl Host {
 
     /// Something was done with its node. Between two such moments it cannot change, so nobody need look at it.
     pub(crate) fn acts(&mut self) {
-        self.acts += 1;
+        self.has_changed.fill(true);
+    }
+
+    /// The same for something that cannot change a partition or a coordinator, as most events cannot.
+    pub(crate) fn acts_in_quorum(&mut self) {
+        self.has_changed[..=Look::Quorum as usize].fill(true);
     }
 
     /// Whether its node may have changed since the last such look.
     pub(crate) fn has_changed_since(&mut self, look: Look) -> bool {
-        std::mem::replace(&mut self.looked[look as usize], self.acts) != self.acts
+        std::mem::take(&mut self.has_changed[look as usize])
     }
 
     /// The number of its node.
@@ -305,7 +309,10 @@ impl Host {
     /// Lets a worker do its next step. Gives its name and what came of it.
     pub(crate) fn work(&mut self, hand: usize, time_ns: u64) -> Option<(&'static str, usize, Step)> {
         let (now, node) = (self.now(time_ns), self.node.clone()?);
-        self.acts();
+        match LIST[self.hands.get(hand)?.kind].name {
+            "raft" => self.acts_in_quorum(),
+            _ => self.acts(),
+        }
         let Hand { kind, index, worker, call, .. } = self.hands.get_mut(hand)?;
         let step = collect_marks(&mut self.marks, || {
             worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
@@ -326,7 +333,8 @@ impl Host {
     ///
     /// # Arguments
     /// - `late_us_max`: a worker comes at most so much later than it could.
-    pub(crate) fn calls(&mut self, time_ns: u64, late_us_max: u64) -> Vec<(usize, u64)> {
+    /// - `has_faults`: whether this host may be slow. Such a follower might never catch up with a busy leader.
+    pub(crate) fn calls(&mut self, time_ns: u64, late_us_max: u64, has_faults: bool) -> Vec<(usize, u64)> {
         let Some(node) = self.node.clone().filter(|_| self.has_changed_since(Look::Workers)) else { return Vec::new() };
         let now = Some((node.is_up(), node.metadata_offset()));
         let is_news = std::mem::replace(&mut self.asked_at, now) != now;
@@ -351,7 +359,7 @@ impl Host {
             }
         }
         let mut calls = Vec::new();
-        let late_us_max = late_us_max * self.slowness;
+        let late_us_max = if has_faults { late_us_max * self.slowness } else { late_us_max };
         for i in 0..self.hands.len() {
             let (at_ns, is_early) = match self.hands[i].call {
                 Call::Soon => (time_ns + self.hands[i].rng.u64(..=late_us_max) * 1000, false),

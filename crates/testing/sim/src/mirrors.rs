@@ -1,8 +1,8 @@
 //! Two clusters that mirror one topic from each other.
 //!
 //! Each cluster is a [`World`] with its own faults. [`Regions`] runs the events of both in one time order, and carries
-//! the connections between them. Both clusters
-//! always have producers, whose IDs overlap. One consumer group moves between them, and an operator issues commands.
+//! the connections between them. Besides their own workloads, both clusters have producers for that topic, whose IDs
+//! overlap. One consumer group moves between them, and an operator issues commands.
 //!
 //! | invariant | checked in |
 //! |---|---|
@@ -22,16 +22,15 @@ use metadata::{
     mirror::{TopicMirror, TopicState},
 };
 use protocol::{
-    messages::create_topics::CreatableTopic,
     sorted::SortedMap,
     types::{LeaderEpoch, Offset},
 };
 
 use crate::{
     outcome::{Check, Checked, Summary, Violation},
-    plan::{Cleanup, Mirror, Plan},
+    plan::{Mirror, Plan},
     random::Streams,
-    world::{self, MS, World, set_up::topic_config},
+    world::{self, MS, World},
 };
 
 mod actor;
@@ -50,9 +49,9 @@ use links::{LinkId, Links};
 use operator::Operator;
 use producer::Producer;
 
-const TOPIC: &str = "orders";
+pub(crate) const TOPIC: &str = "orders";
 const GROUP: &str = "billing";
-const PARTITIONS: usize = 2;
+pub(crate) const PARTITIONS: usize = 2;
 
 const SECOND: u64 = 1000 * MS;
 
@@ -80,12 +79,44 @@ const fn other(side: Side) -> Side {
 struct Scenario {
     /// Whether [`A`] may lose committed records, in unclean elections and power cuts.
     is_lossy: bool,
+    is_tiered: bool,
     cleanup: Cleanup,
     max_bytes_per_second: Option<u64>,
     round_trip_ns: u64,
 }
 
+/// What removes records from the topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cleanup {
+    None,
+    Compaction,
+    Retention,
+    DeleteRecords,
+}
+
 impl Scenario {
+    fn new(plan: &Plan, mirror: &Mirror) -> Self {
+        let topic = plan.cluster.topic(TOPIC).expect("a valid plan");
+        let cleanup = match () {
+            () if topic.is_compacted() => Cleanup::Compaction,
+            () if topic.config("retention.bytes").is_some() => Cleanup::Retention,
+            () if mirror.deletes_records => Cleanup::DeleteRecords,
+            () => Cleanup::None,
+        };
+        Self {
+            is_lossy: topic.allows_unclean_elections(),
+            is_tiered: topic.is_tiered(),
+            cleanup,
+            max_bytes_per_second: mirror.max_bytes_per_second,
+            round_trip_ns: mirror.round_trip_ms * MS,
+        }
+    }
+
+    /// Whether a truncation can end every divergence. Otherwise, `recover` may have to delete the topic.
+    fn is_recoverable(&self) -> bool {
+        self.cleanup != Cleanup::Compaction && !self.is_tiered
+    }
+
     fn may_lose(&self, side: Side) -> bool {
         self.is_lossy && side == A
     }
@@ -158,8 +189,7 @@ pub(crate) fn run(plan: &Plan, mirror: &Mirror, is_verbose: bool) -> Result<Summ
 impl Regions {
     fn new(plan: &Plan, mirror: &Mirror, is_verbose: bool) -> Result<Self, Violation> {
         let rng = Streams::new(plan.schedule.into()).stream("mirror");
-        let Mirror { lossy: is_lossy, cleanup, max_bytes_per_second, round_trip_ms, .. } = *mirror;
-        let scenario = Scenario { is_lossy, cleanup, max_bytes_per_second, round_trip_ns: round_trip_ms * MS };
+        let scenario = Scenario::new(plan, mirror);
         let cluster = |planned, label| {
             let world = World::new(plan, planned, label, is_verbose)?;
             Ok(Cluster { world, image: (Offset::ZERO, Arc::default()), mirror: None, is_halted: false })
@@ -206,28 +236,13 @@ impl Regions {
             }
             self.run_for(500 * MS)?;
         }
-        Ok(())
+        // The mirrors have nothing left to copy, so each cluster can end on its own.
+        [A, B].into_iter().try_for_each(|side| self.world(side).finish().map_err(|it| it.within(NAMES[side])))
     }
 
     fn set_up(&mut self) -> Result<(), Violation> {
         let scenario = self.scenario;
         self.clusters.iter_mut().try_for_each(|cluster| cluster.world.set_up())?;
-        let mut configs = match scenario.cleanup {
-            Cleanup::None | Cleanup::DeleteRecords => vec![],
-            Cleanup::Compaction => vec![("cleanup.policy", "compact"), ("segment.ms", "3000")],
-            Cleanup::Retention => vec![("retention.bytes", "1000"), ("segment.ms", "3000")],
-        };
-        if scenario.is_lossy {
-            configs.push(("milena.durability", "process-crash"));
-            configs.extend([("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")]);
-        }
-        self.clusters[A].world.send_create_topics(vec![CreatableTopic {
-            name: TOPIC.into(),
-            num_partitions: PARTITIONS as i32,
-            replication_factor: -1,
-            configs: configs.into_iter().map(|(name, value)| topic_config(name, value)).collect(),
-            ..Default::default()
-        }])?;
         self.time_ns = self.clusters[A].world.time_ns.max(self.clusters[B].world.time_ns);
         for side in [A, B] {
             self.world(side).begin();

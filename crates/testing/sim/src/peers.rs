@@ -40,9 +40,9 @@ pub(crate) struct Link {
 }
 
 impl World {
-    /// A node's outbox, for a caller that may put a response into it.
+    /// A node's outbox, for a caller that may put a response into it. That only wakes a worker.
     fn outbox(&mut self, host: usize) -> Option<Arc<Outbox>> {
-        self.hosts[host].acts();
+        self.hosts[host].acts_in_quorum();
         self.hosts[host].node.as_ref().map(|node| Arc::clone(&node.outbox))
     }
 

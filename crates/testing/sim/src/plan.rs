@@ -7,6 +7,8 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
+use crate::mirrors;
+
 mod fault;
 mod features;
 mod generate;
@@ -17,6 +19,8 @@ pub(crate) use fault::{Death, Fault, FaultKind, Harm, PartitionName, RESTART, St
 pub use features::{ConstraintError, Constraints, Feature};
 
 pub(crate) const MIN_INSYNC_RACKS: &str = "milena.min.insync.racks";
+
+pub(crate) const UNCLEAN_ELECTIONS: &str = "unclean.leader.election.enable";
 
 pub(crate) type Configs = BTreeMap<String, String>;
 
@@ -103,7 +107,7 @@ pub(crate) struct Node {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Topic {
     pub(crate) name: String,
-    /// The replicas of each partition.
+    /// The replicas of each partition. They are empty for the topic that a mirror creates.
     pub(crate) replicas: Vec<Vec<i32>>,
     /// Whether the [ledger](crate::history::Ledger) tracks its committed batches on every disk. Only then can its files
     /// be corrupted, and no fault destroys the last copy of a record unless that is its purpose.
@@ -149,22 +153,12 @@ pub(crate) enum Workload {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Mirror {
-    /// Whether the first cluster may lose committed records, in unclean elections and power failures.
-    pub(crate) lossy: bool,
-    pub(crate) cleanup: Cleanup,
+    /// Whether the operator trims the topic.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) deletes_records: bool,
     pub(crate) max_bytes_per_second: Option<u64>,
     pub(crate) round_trip_ms: u64,
     pub(crate) cluster: Cluster,
-}
-
-/// What removes records from the mirrored topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Cleanup {
-    None,
-    Compaction,
-    Retention,
-    DeleteRecords,
 }
 
 /// Why a text is not a plan.
@@ -219,6 +213,13 @@ impl Plan {
 
     /// Checks that everything the plan refers to is part of it.
     fn validate(&self) -> Result<(), PlanError> {
+        let has_topic = |cluster: &Cluster| {
+            cluster.topic(mirrors::TOPIC).is_some_and(|topic| topic.replicas.len() == mirrors::PARTITIONS)
+        };
+        if self.mirror.is_some() && !self.clusters().all(has_topic) {
+            let (name, partitions) = (mirrors::TOPIC, mirrors::PARTITIONS);
+            return Err(PlanError::Missing(format!("topic {name} with {partitions} partitions in both clusters")));
+        }
         self.clusters().try_for_each(Cluster::validate)
     }
 }
@@ -289,6 +290,22 @@ impl Cluster {
 impl Topic {
     pub(crate) fn config(&self, name: &str) -> Option<&str> {
         self.configs.get(name).map(String::as_str)
+    }
+
+    pub(crate) fn is_tiered(&self) -> bool {
+        self.config("remote.storage.enable") == Some("true")
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.config("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    pub(crate) fn allows_unclean_elections(&self) -> bool {
+        self.config(UNCLEAN_ELECTIONS) == Some("true")
+    }
+
+    pub(crate) fn is_created_by_mirror(&self) -> bool {
+        self.replicas.iter().all(Vec::is_empty)
     }
 
     pub(crate) fn is_internal(&self) -> bool {

@@ -1,26 +1,27 @@
-//! Runs in which the records behind the last copies are lost while transactions go on.
+//! Disasters in which the records after the last remote segments are lost while transactions go on.
 //!
-//! Either all disks are lost, and a new cluster is restored from the store; or all replicas of the topic get new disks,
-//! and their logs continue behind the copies. For that, the first host has the only controller and the internal topics,
-//! and the others have the topic. A restore spreads all topics over all hosts, so only restores follow after it.
+//! Either all disks are lost, and a new cluster is restored from the store; or all replicas get new disks, and their
+//! logs continue after the remote segments. For that, the first host has the only controller and the internal topics,
+//! and the others have the other topics. A restore spreads all topics over all hosts, so only restores follow after it.
 //!
-//! The producers go on through all of it. After each loss, a new consumer with `read_committed` begins at the first
-//! record. It must get no record of a transaction that was not committed, all of those that began since the last loss,
-//! and reach the end of each partition.
+//! The transactional producers go on through all of it. After each loss, a new consumer with `read_committed` begins at
+//! the first record. It must get no record of a transaction that was not committed, all of those that began since the
+//! last loss, and reach the end of each partition. The other workloads end, because their state is gone.
 
 use std::path::Path;
 
 use metadata::{MetadataRecord, config::ResourceType};
 use protocol::stored::metadata::ConfigRecord;
-use quorum::{Formatter, InitialVoters, default_records, format};
+use quorum::{Formatter, default_records, format};
 use storage::disk::FaultDisk;
 use tiered_storage::{Restorable, RestoreError, SequentialReader};
 
 use crate::{
     checks::Checks,
-    clients::Auditor,
+    client::{Client, Cx, Input},
+    history::History,
     host::true_time,
-    plan::{Death, Topic, Workload},
+    plan::{Death, Workload},
     settings::ARCHIVE,
     world::{Event, World, set_up::uuid},
 };
@@ -52,12 +53,19 @@ impl World {
 
     fn lose_records(&mut self) {
         self.restores.has_lost_records = true;
-        self.history.transactions.lose_records();
+        self.history.start_over();
+        self.plan.workloads.retain(|workload| matches!(workload, Workload::Transact { .. } | Workload::Audit { .. }));
+        (self.replicas, self.balancing) = (Vec::new(), None);
+        self.retire_clients(|name| !name.starts_with("transactor"));
         self.replace_auditors();
     }
 
-    fn restored_topics(&self) -> impl Iterator<Item = &Topic> {
-        self.plan.topics.iter().filter(|topic| !topic.is_internal())
+    /// Whether a restore brings back all partitions of the transactions.
+    fn has_transactions(&self, found: &Restorable) -> bool {
+        let workloads = self.plan.workloads.iter().filter(|workload| matches!(workload, Workload::Transact { .. }));
+        workloads.flat_map(Workload::topics).filter_map(|name| self.plan.topic(name)).all(|planned| {
+            found.topics().iter().any(|it| it.name == planned.name && it.partitions as usize == planned.replicas.len())
+        })
     }
 
     fn end_node(&mut self, host: usize) {
@@ -67,7 +75,7 @@ impl World {
         }
     }
 
-    /// All nodes end. If the store has copies of every partition, they begin again with these, and nothing else.
+    /// All nodes end. If the store has enough, they begin again with that, and nothing else.
     pub(crate) fn restore(&mut self) -> Result<(), String> {
         let store = self.store.clone().ok_or("there is no store")?;
         (0..self.hosts.len()).for_each(|host| self.end_node(host));
@@ -75,7 +83,6 @@ impl World {
         // What was being written may be torn. The rest is on its disk long before somebody has set up new machines.
         store.lose_power();
         let layout = self.hosts[0].config.remote_layout;
-        let partitions: usize = self.restored_topics().map(|topic| topic.replicas.len()).sum();
         let found = match Restorable::find(
             &store.disk,
             Path::new(ARCHIVE),
@@ -83,9 +90,7 @@ impl World {
             Some(&self.cluster_id),
             &SequentialReader,
         ) {
-            Ok(found) if found.topics().iter().map(|topic| topic.partitions as usize).sum::<usize>() == partitions => {
-                found
-            }
+            Ok(found) if self.has_transactions(&found) => found,
             Ok(_) | Err(RestoreError::Nothing) => return Ok(()),
             Err(RestoreError::Store(_)) if !store.has_copies() => return Ok(()),
             Err(error) => return Err(format!("nothing can be restored: {error}")),
@@ -98,9 +103,11 @@ impl World {
             return Err(format!("the restore warns: {warning}"));
         }
         self.count(if self.history.is_restored { "restores after a restore" } else { "restores" });
-        found.topics()[0].aborted.iter().for_each(|_| self.count("transactions inside which a restore ends"));
+        let aborted = found.topics().iter().map(|topic| topic.aborted.len() as u64).sum();
+        self.count_many("transactions inside which a restore ends", aborted);
         (0..self.hosts.len()).try_for_each(|host| self.format_new_disk(host, Some(&found)))?;
         (self.checks, self.history.is_restored) = (Checks::default(), true);
+        self.voters.clear();
         self.lose_records();
         Ok(())
     }
@@ -120,7 +127,7 @@ impl World {
             }
             write().map_err(|error| format!("the restore fails: {error}"))?;
             records.extend(found.records(&self.nodes, now));
-            for topic in self.restored_topics() {
+            for topic in found.topics().iter().filter_map(|topic| self.plan.topic(&topic.name)) {
                 let lost = topic.configs.iter().filter(|(name, _)| LOST_CONFIGS.contains(&name.as_str()));
                 records.extend(lost.map(|(name, value)| {
                     MetadataRecord::from(ConfigRecord {
@@ -132,35 +139,47 @@ impl World {
                 }));
             }
         }
-        let voters = if self.is_cluster() { InitialVoters::Elsewhere } else { InitialVoters::Standalone };
-        let what = Formatter { cluster_id: &self.cluster_id, voters, records };
+        let what = Formatter { cluster_id: &self.cluster_id, voters: self.initial_voters(host), records };
         let formatted = format(&disk, &self.hosts[host].config, &what, false, &mut || uuid(&mut self.faults), now);
         formatted.map_err(|error| error.to_string())?;
         disk.crash();
         let host = &mut self.hosts[host];
-        (host.disk, host.is_full) = (disk, false);
+        (host.disk, host.is_full, host.has_corrupt_metadata) = (disk, false, false);
+        (host.backup, host.voters) = (None, Vec::new());
         Ok(())
     }
 
     /// The auditors end, and others begin at the first record.
     pub(crate) fn replace_auditors(&mut self) {
-        let audits = self.plan.workloads.iter().filter_map(|workload| match workload {
-            Workload::Audit { topic, pace_ms } => Some((self.history.topic_named(topic)?, *pace_ms)),
-            _ => None,
-        });
-        let auditors =
-            (0..self.clients.len()).filter(|index| self.clients[*index].client.name().starts_with("auditor"));
-        for (index, (topic, pace_ms)) in auditors.zip(audits).collect::<Vec<_>>() {
-            for connection in std::mem::take(&mut self.clients[index].connections).values() {
-                self.hang_up(*connection);
-            }
-            drop(self.take_events(|event| match event {
-                Event::Connect { client, .. } | Event::Wake { client } | Event::Retry { client } => *client == index,
-                _ => false,
-            }));
-            let name = self.clients[index].client.name().to_owned();
-            self.clients[index].client = Box::new(Auditor::new(name, topic, false, pace_ms * 1000, &self.history));
-            self.after(0, Event::Wake { client: index });
+        self.retire_clients(|name| name.starts_with("auditor"));
+        for audit in self.plan.workloads.clone().iter().filter(|workload| matches!(workload, Workload::Audit { .. })) {
+            self.add_workload(audit);
+            self.after(0, Event::Wake { client: self.clients.len() - 1 });
         }
+    }
+
+    fn retire_clients(&mut self, is_wanted: impl Fn(&str) -> bool) {
+        for index in 0..self.clients.len() {
+            let one = &mut self.clients[index];
+            if is_wanted(one.client.name()) {
+                one.client = Box::new(Retired(one.client.name().to_owned()));
+                std::mem::take(&mut one.connections).values().for_each(|connection| self.hang_up(*connection));
+            }
+        }
+    }
+}
+
+/// Keeps the index and the name of a client that has ended.
+struct Retired(String);
+
+impl Client for Retired {
+    fn name(&self) -> &str {
+        &self.0
+    }
+
+    fn on(&mut self, _: Input, _: &mut Cx<'_>) {}
+
+    fn is_done(&self, _: &History) -> bool {
+        true
     }
 }

@@ -254,6 +254,15 @@ impl Replica {
         self.segments.iter().flat_map(|segment| &segment.batches).filter(|batch| batch.is_intact())
     }
 
+    /// The offsets of the valid batches that are not in the ledger at all, although later ones are.
+    pub(crate) fn foreign_batches(&self, log: &CommittedLog) -> impl Iterator<Item = Range<i64>> {
+        // Compaction changes the checksum, so a batch with a corrupt header would look the same.
+        let end = self.intact().next_back().filter(|_| !log.is_compacted).map_or(0, |last| last.offsets.start);
+        let batches = self.segments.iter().flat_map(|segment| segment.batches.iter().map(move |it| (segment, it)));
+        let altered = batches.filter(move |(_, it)| matches!(it.state, State::Altered) && it.offsets.end <= end);
+        altered.filter(|(segment, it)| !log.has_batch(segment.parse(it).crc)).map(|(_, it)| it.offsets.clone())
+    }
+
     /// Marks the offsets of which it has an intact record.
     pub(crate) fn mark_records(&self, is_present: &mut [bool]) {
         self.segments_and_replacements().for_each(|segment| segment.mark_records(is_present));
@@ -300,6 +309,15 @@ impl fmt::Display for Replica {
 impl Copies {
     pub(crate) fn was_corrupted(&self) -> bool {
         self.hosts.iter().any(|replica| replica.was_corrupted)
+    }
+
+    /// Forgets what it knew of the batches from an offset on, because the ledger has taken them back.
+    pub(crate) fn truncate(&mut self, offset: i64) {
+        for replica in self.hosts.iter_mut().chain([&mut self.store]) {
+            let batches = replica.segments.iter_mut().chain(&mut replica.replacements).flat_map(|it| &mut it.batches);
+            batches.filter(|batch| batch.offsets.end > offset).for_each(|batch| batch.state = State::Uncommitted);
+        }
+        self.uploaded = self.uploaded.min(offset);
     }
 
     pub(crate) fn compare(&mut self, log: &CommittedLog) {

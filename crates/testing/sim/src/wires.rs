@@ -81,6 +81,8 @@ pub(crate) struct Connection {
     peer: Peer,
     inbox: VecDeque<Vec<u8>>,
     pipeline: Pipeline,
+    /// When a pending response must be polled again at the latest.
+    deadline: Option<Monotonic>,
     flag: Arc<Flag>,
 }
 
@@ -111,6 +113,7 @@ impl Connection {
             peer,
             inbox: VecDeque::new(),
             pipeline: Pipeline::default(),
+            deadline: None,
             flag: Arc::default(),
         }
     }
@@ -124,7 +127,7 @@ impl Connection {
     /// Drops all unanswered requests.
     pub(crate) fn forget(&mut self) {
         self.inbox.clear();
-        self.pipeline = Pipeline::default();
+        (self.pipeline, self.deadline) = (Pipeline::default(), None);
     }
 
     pub(crate) fn has_pending_response(&self) -> bool {
@@ -138,7 +141,7 @@ impl Connection {
 
     /// Whether [`step`](Self::step) would do nothing.
     fn is_idle(&self, now: Now) -> bool {
-        let is_due = || self.deadline().is_some_and(|deadline| deadline <= now.mono);
+        let is_due = || self.deadline.is_some_and(|deadline| deadline <= now.mono);
         let is_waiting = self.inbox.is_empty() && self.pipeline.close_reason().is_none();
         is_waiting && !self.flag.0.load(Ordering::Relaxed) && !is_due()
     }
@@ -150,7 +153,7 @@ impl Connection {
     pub(crate) fn step(&mut self, node: &Node, now: Now) -> Result<Vec<Vec<u8>>, String> {
         let mut answers = Vec::new();
         loop {
-            let is_due = self.deadline().is_some_and(|deadline| deadline <= now.mono);
+            let is_due = self.pipeline.deadline().is_some_and(|deadline| deadline <= now.mono);
             if self.flag.0.swap(false, Ordering::Relaxed) || is_due {
                 let waker = Waker::from(Arc::clone(&self.flag));
                 self.pipeline.poll(now, &waker)?;
@@ -169,15 +172,11 @@ impl Connection {
             // Poll a pending response at least once, so that it has a waker.
             self.flag.0.store(true, Ordering::Relaxed);
         }
+        self.deadline = self.pipeline.deadline();
         match self.pipeline.close_reason() {
             Some(reason) if answers.is_empty() && self.pipeline.is_empty() => Err(reason.to_owned()),
             _ => Ok(answers),
         }
-    }
-
-    /// When a pending response must be polled again at the latest.
-    pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        self.pipeline.deadline()
     }
 }
 
@@ -214,14 +213,18 @@ impl World {
                 continue;
             }
             if !connection.is_idle(now) {
-                host.acts();
+                match connection.from {
+                    End::Node { destination: Destination::Broker { .. }, .. } => host.acts(),
+                    End::Node { .. } => host.acts_in_quorum(),
+                    _ => host.acts(),
+                }
                 let Some(node) = &host.node else { continue };
                 match collect_marks(&mut host.marks, || connection.step(node, now)) {
                     Ok(answers) => outgoing.extend(answers.into_iter().map(|frame| (id, frame))),
                     Err(reason) => closed.push((id, reason)),
                 }
             }
-            if let Some(deadline) = connection.deadline()
+            if let Some(deadline) = connection.deadline
                 && connection.look_at.is_none_or(|at| deadline < at)
             {
                 connection.look_at = Some(deadline);

@@ -229,6 +229,7 @@ impl World {
     pub(crate) fn run(mut self) -> Result<Summary, Violation> {
         self.set_up()?;
         self.run_faults()?;
+        self.end_faults()?;
         self.finish()?;
         Ok(self.into_summary())
     }
@@ -425,8 +426,9 @@ impl World {
 
     /// Schedules the workers that have something to do.
     pub(crate) fn call_workers(&mut self) {
+        let has_faults = !self.is_ending && !self.work.needs_calm();
         for host in 0..self.hosts.len() {
-            for (hand, at_ns) in self.hosts[host].calls(self.time_ns, self.plan.scheduling_delay_us) {
+            for (hand, at_ns) in self.hosts[host].calls(self.time_ns, self.plan.scheduling_delay_us, has_faults) {
                 self.at(at_ns, Event::Work { host, hand, at_ns });
             }
         }

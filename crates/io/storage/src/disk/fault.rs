@@ -76,6 +76,8 @@ struct State {
     capacity: u64,
     /// The change from which on the disk is full, and for how many operations that need space.
     full: Option<(u64, u64)>,
+    /// Whether renaming a file is one of them.
+    renames_need_space: bool,
     /// The number of changes so far.
     changes: u64,
     /// The number of bytes read from files so far.
@@ -106,6 +108,7 @@ impl FaultDisk {
             denied: Vec::new(),
             capacity: u64::MAX,
             full: None,
+            renames_need_space: true,
             changes: 0,
             bytes_read: 0,
             losses: 0,
@@ -216,6 +219,11 @@ impl FaultDisk {
         state.full = Some((state.changes + changes, times));
     }
 
+    /// Lets renames succeed on a [full](Self::fill_after) disk, as they do unless their directory has to grow.
+    pub fn spare_renames(&self) {
+        self.0.lock().renames_need_space = false;
+    }
+
     /// Like [`before_open`](Self::before_open), for the next rename. The rename is held until `act` returns.
     pub fn before_rename(&self, path_contains: &str, act: impl FnOnce() + Send + 'static) {
         self.1.before_rename(path_contains.to_owned(), Box::new(act));
@@ -307,7 +315,7 @@ impl State {
             return Err(DiskError::new(operation, path, io::Error::other("everything has stopped")));
         }
         self.check(operation, path)?;
-        if matches!(operation, "open" | "create" | "rename" | "write") {
+        if matches!(operation, "open" | "create" | "write") || operation == "rename" && self.renames_need_space {
             self.take_room(operation, path)?;
         }
         if let Some(mut history) = self.history.take() {

@@ -2,7 +2,8 @@
 //!
 //! - Every [required](crate::history::CommittedLog::is_required) record is intact on some disk or in the remote store.
 //! - No log starts after a required record, and nothing is offline unless its disk has failed.
-//! - Only a replica whose files were corrupted reports a hole.
+//! - An in-sync replica does not end before the committed records do.
+//! - Only a replica whose files were corrupted reports a hole, and a repair fills it with what was committed there.
 
 use std::{
     ops::Range,
@@ -10,13 +11,11 @@ use std::{
     sync::Arc,
 };
 
-use metadata::{
-    image::PartitionImage,
-    topic_name::{REMOTE_LOG_METADATA, SHARE_GROUP_STATE},
-};
-use protocol::types::{BrokerId, LeaderEpoch, Offset};
+use metadata::image::PartitionImage;
+use protocol::types::{BrokerId, Uuid};
 use replica_manager::Partition;
 
+use super::partitions::is_skipping;
 use crate::{
     history::{Hole, Topic},
     host::{Look, host_of},
@@ -40,6 +39,9 @@ impl World {
             let a_disk_failed = self.hosts[host].a_disk_failed;
             if let Some(dir) = node.replicas.dirs.all().find(|dir| dir.is_offline() && !a_disk_failed) {
                 return Err(format!("host {host}: the log directory {} is offline", dir.log_dir.path().display()));
+            }
+            for topic in self.history.topics.iter_mut().filter(|topic| topic.id == Uuid::ZERO) {
+                topic.id = node.image().topics.by_name(&topic.name).map_or(Uuid::ZERO, |created| created.id);
             }
             for log in 0..self.replicas.len() {
                 match self.partition_on(host, log) {
@@ -148,18 +150,12 @@ impl World {
             return Ok(());
         }
         let (start, high_watermark, end) = (partition.log_start(), partition.high_watermark(), partition.log_end());
-        if start > high_watermark || high_watermark > end {
+        if start > high_watermark && !is_skipping(partition) || high_watermark > end {
             return Err(format!("it is not true that {start} <= {high_watermark} <= {end}"));
         }
-        self.learn_committed(host, log, partition)?;
-        let (committed, copies) = (&mut self.history.ledger.logs[log], &mut self.replicas[log]);
-        committed.leader_epochs.insert(self.nodes[host], partition.leader_epoch());
-        if [REMOTE_LOG_METADATA, SHARE_GROUP_STATE].contains(&&*committed.name)
-            && partition.check_leader(LeaderEpoch::NONE).is_ok()
-        {
-            // Its leader trims the records that are no longer needed, and no client asks for that.
-            committed.trim_requested = committed.trim_requested.max(start.0);
-        }
+        self.follow(host, log, partition)?;
+        self.check_end(host, log, partition)?;
+        let (committed, copies) = (&self.history.ledger.logs[log], &mut self.replicas[log]);
         if committed.is_tiered {
             copies.uploaded = copies.uploaded.max(partition.first_uncopied_offset().0);
         }
@@ -172,38 +168,21 @@ impl World {
         self.note_holes(host, log, partition)
     }
 
-    /// Adds the batches below a replica's high watermark to the ledger. If its directory was deleted, the next replica
-    /// provides them.
-    fn learn_committed(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
-        let high_watermark = partition.high_watermark().0;
-        loop {
-            let committed = &mut self.history.ledger.logs[log];
-            if committed.end() >= high_watermark {
-                return Ok(());
+    fn check_end(&self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        let (committed, one) = (&self.history.ledger.logs[log], &self.hosts[host]);
+        let is_up = one.node.as_ref().is_some_and(|node| node.is_up()) && one.is_dead().is_none();
+        // The ledger learns what an unclean election has lost only when the winner takes over.
+        let is_current = |placed: &PartitionImage| {
+            !committed.allows_unclean_elections || committed.last_leader_epoch == Some(placed.leader_epoch)
+        };
+        let is_in_sync =
+            || self.hosts_of(log, |placed, id| placed.isr.contains(id) && is_current(placed)).contains(&host);
+        let is_required = |offset: i64| committed.is_required(offset);
+        match (partition.log_end().0..committed.end()).find(|offset| is_required(*offset)) {
+            Some(offset) if is_up && !partition.has_lost_end() && is_in_sync() => {
+                Err(format!("it is in sync, and ends before the committed offset {offset}"))
             }
-            // Newest first, because the corrupt base offset of an older batch may be the same.
-            let found = self.replicas[log].hosts[host].segments.iter().rev().find_map(|segment| {
-                let batch = segment.batches.iter().rfind(|batch| batch.offsets.start == committed.end())?;
-                Some(segment.parse(batch))
-            });
-            // The broker may have rejected the discard, and then it still has a hole there or has lost more files.
-            let is_gap = || {
-                let mut batches = self.replicas[log].hosts[host].segments.iter().flat_map(|segment| &segment.batches);
-                batches.any(|batch| batch.offsets.end > committed.end())
-                    && !partition.damage().iter().any(|hole| hole.offsets.contains(&Offset(committed.end())))
-            };
-            if found.as_ref().is_none_or(|batch| batch.record_count == 0) && is_gap() && committed.skip_abandoned() {
-                continue;
-            }
-            let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };
-            committed.commit(&batch)?;
-            let (topic, index) = (committed.topic, committed.partition);
-            if self.history.lanes.iter().any(|lane| lane.topic == topic) {
-                // This finds duplicates, which a replica writes if corruption has made it forget a producer.
-                for record in batch.records(batch.body()).flatten() {
-                    self.history.was_read(topic, index, record.offset.0, record.value.unwrap_or_default());
-                }
-            }
+            _ => Ok(()),
         }
     }
 
@@ -218,6 +197,12 @@ impl World {
             return Err(format!("no file was corrupted, but it reports that {hole}"));
         }
         let before = replica.holes.clone();
+        let committed = &self.history.ledger.logs[log];
+        replica.compare(committed);
+        let is_in = |holes: &[Range<i64>], batch: &Range<i64>| holes.iter().any(|hole| overlap(hole, batch));
+        if let Some(batch) = replica.foreign_batches(committed).find(|it| is_in(&before, it) && !is_in(&holes, it)) {
+            return Err(format!("a repair has added the batch {batch:?} of another history"));
+        }
         let is_gone = |old: &&Range<i64>| !holes.iter().any(|hole| overlap(old, hole));
         for hole in before.iter().filter(is_gone) {
             let committed = &self.history.ledger.logs[log];

@@ -6,7 +6,7 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
-use replica_manager::FetchIsolation;
+use replica_manager::{FetchIsolation, Partition};
 
 /// What is known of each partition of each host.
 #[derive(Debug, Default)]
@@ -28,12 +28,7 @@ impl Partitions {
             if partition.dir().is_some_and(|dir| dir.is_offline()) || corrupted.contains(&partition.topic_id()) {
                 continue;
             }
-            // A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.
-            let is_skipping = || {
-                let is_mirror = partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only());
-                is_mirror && !partition.latest_offset(FetchIsolation::HighWatermark).1
-            };
-            if start > high_watermark && !is_skipping() || high_watermark > end || partition.is_offline() {
+            if start > high_watermark && !is_skipping(&partition) || high_watermark > end || partition.is_offline() {
                 let state = if partition.is_offline() { "offline" } else { "impossible" };
                 return Err(format!("{partition:?} is {state}: {start} <= {high_watermark} <= {end}"));
             }
@@ -56,4 +51,10 @@ impl Partitions {
     pub(super) fn forget(&mut self, host: usize) {
         self.high_watermarks.retain(|(known, ..), _| *known != host);
     }
+}
+
+/// A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.
+pub(super) fn is_skipping(partition: &Partition) -> bool {
+    let is_mirror = partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only());
+    is_mirror && !partition.latest_offset(FetchIsolation::HighWatermark).1
 }

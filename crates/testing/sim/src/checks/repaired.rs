@@ -93,7 +93,9 @@ impl World {
 
     fn read_replica(&mut self, host: usize, log: usize) -> Result<(), Violation> {
         let committed = &self.history.ledger.logs[log];
-        let (mut offset, end) = (committed.trim_requested, committed.end());
+        // A mirror that has stopped copying may end inside a transaction.
+        let end = if committed.is_mirrored { committed.last_stable_offset() } else { committed.end() };
+        let mut offset = committed.trim_requested;
         let mut progress_ns = self.time_ns;
         // Compaction and discarded offsets may leave nothing at the end of a log.
         while (offset..end).any(|offset| self.history.ledger.logs[log].is_required(offset)) {

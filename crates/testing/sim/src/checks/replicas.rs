@@ -20,6 +20,7 @@ use crate::{
     history::{Records, Seen},
     host::{Host, Look, host_of},
     plan::Death,
+    wires::WIRE_NS,
     world::World,
 };
 
@@ -109,8 +110,22 @@ impl World {
                 let elsewhere = self.records_elsewhere((i, p), host, &seen);
                 self.history.succeed(i, p, host, &seen, &elsewhere);
             }
+            if self.history.topics[i].allows_unclean_elections {
+                let until_ns = self.has_replaced_leader(id, p).then_some(self.time_ns + WIRE_NS);
+                self.history.topics[i].partitions[p].track_fork(self.time_ns, until_ns);
+            }
         }
         Ok(())
+    }
+
+    /// Whether a node still leads a partition, although another one has taken over.
+    fn has_replaced_leader(&self, id: Uuid, p: usize) -> bool {
+        let Some((newest, ..)) = self.checks.leaders.known.get(&(id, p)) else { return false };
+        let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
+        nodes.filter_map(|node| node.replicas.topics.by_id(id)).any(|topic| {
+            let partition = topic.partition(p as i32).filter(|it| it.is_open());
+            partition.is_some_and(|it| it.leader_epoch() < *newest && it.check_leader(LeaderEpoch::NONE).is_ok())
+        })
     }
 
     /// What the disks of other hosts have of a partition, if its new leader lacks something that was promised.
@@ -144,12 +159,11 @@ impl World {
         }
     }
 
-    /// Notes and checks what the metadata say of each partition, once that has changed.
-    fn note_changes(&mut self) -> Result<(), String> {
-        let Some(image) = self.checks.quorum.newest().map(Arc::clone) else { return Ok(()) };
-        if self.checks.leaders.noted.as_ref().is_some_and(|noted| Arc::ptr_eq(noted, &image)) {
-            return Ok(());
-        }
+    /// Notes and checks what the metadata say of each partition, if that has changed. Returns whether it has.
+    fn note_changes(&mut self) -> Result<bool, String> {
+        let is_noted =
+            |image: &&Arc<Image>| self.checks.leaders.noted.as_ref().is_some_and(|it| Arc::ptr_eq(it, image));
+        let Some(image) = self.checks.quorum.newest().filter(|it| !is_noted(it)).cloned() else { return Ok(false) };
         let noted = self.checks.leaders.noted.replace(Arc::clone(&image));
         if let Some(noted) = &noted {
             let what = if self.is_ending { "partitions that moved after the faults" } else { "partitions that moved" };
@@ -174,7 +188,7 @@ impl World {
                 ));
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Notes who is in sync again with a leader that was compared.
@@ -211,11 +225,10 @@ impl World {
     }
 
     /// Looks at who is in sync, by the newest metadata. The node that knows them may have died since.
-    pub(crate) fn check_in_sync(&mut self) -> Result<(), String> {
-        if !self.is_cluster() {
+    pub(crate) fn check_in_sync(&mut self, has_broker_changed: bool) -> Result<(), String> {
+        if !self.is_cluster() || !self.note_changes()? && !has_broker_changed {
             return Ok(());
         }
-        self.note_changes()?;
         self.trust();
         let Some(image) = self.checks.quorum.newest() else { return Ok(()) };
         for (i, p) in self.replicated() {

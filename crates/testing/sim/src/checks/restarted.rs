@@ -53,10 +53,6 @@ impl World {
 
     /// Compares topics and configs. `ended`: no change can be in progress, because all nodes have restarted.
     pub(crate) fn compare_metadata(&mut self, host: usize, ended: bool) -> Result<(), String> {
-        if self.is_mirrored {
-            // The history does not know the topic: `mirrors::ledger` tracks it.
-            return Ok(());
-        }
         let node = self.hosts[host].node.clone().ok_or("there is no node")?;
         let image = node.image();
         let there = image.topics.iter().map(|topic| (topic.name.to_string(), topic.id)).collect();

@@ -113,7 +113,7 @@ impl Admin {
                     }
                     _ => Action::List,
                 },
-                TopicFact::Absent | TopicFact::Doubtful => Action::Create { name, is_power_loss: cx.rng.bool() },
+                _ => Action::Create { name, is_power_loss: cx.rng.bool() },
             },
             6..=7 => {
                 self.setting += 1;

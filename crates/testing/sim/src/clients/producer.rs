@@ -296,7 +296,7 @@ impl Producer {
                     target.lane, batch.first, batch.count
                 ));
                 let losses = cx.history.topics[target.topic].partitions[target.partition].losses;
-                if batch.losses == losses || !self.is_idempotent {
+                if batch.losses == losses {
                     cx.history.acked(target.lane, batch.first, batch.count, offset, self.acks == -1);
                 }
                 // Otherwise the batch may be among the lost ones: the response had to wait for other partitions of the
@@ -367,7 +367,7 @@ impl Target {
             return None;
         }
         if !is_idempotent {
-            return self.queue.pop_front();
+            return self.queue.pop_front().map(|batch| Batch { losses, ..batch });
         }
         let front = self.queue.front_mut()?;
         if !front.was_sent {

@@ -130,7 +130,10 @@ impl Transactional {
         let sequence = self.sequences.get(&(topic.0, partition)).copied().unwrap_or_default();
         let batch = BatchBuilder::new(Compression::NONE).producer(self.producer.0, self.producer.1, sequence);
         let mut batch = batch.transactional();
-        values.iter().for_each(|value| batch.append(now, None, Some(value), &[]));
+        // The last byte is the record's number in its batch, so a compacted topic has few keys.
+        values
+            .iter()
+            .for_each(|value| batch.append(now, value.last_chunk::<1>().map(|key| &key[..]), Some(value), &[]));
         let records = Some(Records::Bytes(Cow::Owned(batch.build())));
         let data = PartitionProduceData { index: partition as i32, records };
         let name = topic.1.to_owned().into();

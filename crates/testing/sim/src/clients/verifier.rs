@@ -9,7 +9,7 @@ use protocol::{
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic},
     },
     records::next_batch,
-    types::{BrokerId, Offset, Timestamp},
+    types::{BrokerId, Offset, Timestamp, Uuid},
 };
 
 use super::{auditor::read_committed, transactor::read};
@@ -70,7 +70,14 @@ impl Read {
                 // The ledger is behind while the leader's directory is deleted.
                 return Ok(self.offset);
             }
-            received.extend(log.compare(&batch).map_err(|problem| format!("{self:?}: {problem}"))?);
+            match log.compare(&batch) {
+                Ok(offsets) => received.extend(offsets),
+                // The replica has yet to truncate its log.
+                Err(_) if batch.crc_is_valid() && log.truncated_to.is_some_and(|to| to <= batch.base_offset.0) => {
+                    return Ok(self.offset);
+                }
+                Err(problem) => return Err(format!("{self:?}: {problem}")),
+            }
             if batch.next_offset().0 <= next {
                 return Err(format!("{self:?} gets the batch at {} after offset {next}", batch.base_offset));
             }
@@ -90,7 +97,8 @@ impl Read {
                 Ok(())
             })?;
             // A restarted replica acts on a marker before it is committed, because the coordinator has already decided.
-            received.retain(|offset| !log.is_undecided(*offset));
+            received.retain(|offset| !log.is_undecided(*offset) && !log.record(*offset).was_reopened);
+            received.retain(|offset| !log.may_be_presumed_aborted(*offset));
             let mut records =
                 received.iter().filter(|offset| **offset >= self.offset && !log.record(**offset).is_marker);
             if let Some(offset) = records.find(|offset| delivered.contains(offset) == log.record(**offset).is_aborted) {
@@ -176,7 +184,10 @@ impl Verifier {
         let anybody = pick(cx.rng, cx.nodes);
         let to =
             if lookup.is_some() || cx.rng.bool() { self.links.leader(cx, topic, partition) } else { Some(anybody) };
-        let Some(to) = to.filter(|to| self.links.reach(cx, *to)) else { return self.links.pause(cx, self.pace_us) };
+        let exists = cx.history.topics[topic].id != Uuid::ZERO;
+        let Some(to) = to.filter(|to| exists && self.links.reach(cx, *to)) else {
+            return self.links.pause(cx, self.pace_us);
+        };
         if let Some(lookup) = lookup {
             let request = lookup.request(&cx.history.ledger.logs[log]);
             return self.links.send(cx, to, &request, LIST_OFFSETS, (log, Request::Lookup(lookup)));

@@ -63,7 +63,7 @@ impl Change {
 impl World {
     /// Corrupts the replicas of a partition on some hosts, whether their nodes run or not.
     pub(super) fn corrupt(&mut self, hosts: &[usize], partition: &PartitionName, harm: Harm, offset: Option<i64>) {
-        let log = self.log_named(partition);
+        let Some(log) = self.log_named(partition) else { return };
         let mut hosts = hosts.to_vec();
         // The first ones use up the spare copies.
         self.faults.shuffle(&mut hosts);
@@ -84,21 +84,24 @@ impl World {
     /// Corrupts one batch on all hosts, even if that destroys its last copy.
     pub(super) fn destroy_batch(&mut self, partition: &PartitionName, offset: Option<i64>) {
         use Harm::*;
-        let log = self.log_named(partition);
+        let Some(log) = self.log_named(partition) else { return };
         // The newest batches cannot be corrupted yet.
         let offset = offset.unwrap_or_else(|| self.faults.i64(0..=self.history.ledger.logs[log].end() * 2 / 3));
+        let harms = [Payload, BaseOffset, Length, LeaderEpoch, Zeros, BadSectors, TruncateSegment, DeleteSegment];
+        // A script that runs on all hosts leaves no trace of what a segment contained.
+        let harms = if self.faults.u8(..4) == 0 { &[DeleteSegmentFiles] } else { &harms[..] };
         for host in 0..self.hosts.len() {
-            let harms = [Payload, BaseOffset, Length, LeaderEpoch, Zeros, BadSectors, TruncateSegment, DeleteSegment];
-            let harm = pick(&mut self.faults, &harms);
+            let harm = pick(&mut self.faults, harms);
             if self.refresh(host, log).is_some() {
                 self.corrupt_segment(host, log, harm, Some(offset), true);
             }
         }
     }
 
-    fn log_named(&self, partition: &PartitionName) -> usize {
+    /// `None` after a restore, which ends the ledger.
+    fn log_named(&self, partition: &PartitionName) -> Option<usize> {
         let name = partition.to_string();
-        self.history.ledger.logs.iter().position(|log| log.dir_name == name).expect("a valid plan")
+        self.history.ledger.logs.iter().position(|log| log.dir_name == name)
     }
 
     /// Brings the copies of a log up to date. Returns its directory on a host.
@@ -109,7 +112,7 @@ impl World {
     }
 
     pub(super) fn back_up_replica(&mut self, host: usize, partition: &PartitionName) {
-        let log = self.log_named(partition);
+        let Some(log) = self.log_named(partition) else { return };
         let Some(dir) = self.refresh(host, log) else { return };
         let files = self.hosts[host].disk.view(&dir);
         let readable = files.filter(|files| files.iter().all(|file| file.bad_sectors.is_empty()));
@@ -158,7 +161,7 @@ impl World {
         let may_corrupt = self.may_corrupt(host, log);
         let replica = &self.replicas[log].hosts[host];
         let Some(dir) = &replica.dir else { return };
-        let spares_last = matches!(kind, Harm::TruncateSegment | Harm::DeleteSegment);
+        let spares_last = matches!(kind, Harm::TruncateSegment | Harm::DeleteSegment | Harm::DeleteSegmentFiles);
         let segments = replica.segments.iter().take(replica.segments.len().saturating_sub(spares_last.into()));
         let batches = segments.enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
         let is_target = |batch: &Batch| {
@@ -211,6 +214,11 @@ impl World {
         if is_at_end && replica.lacks_checksums() && self.history.ledger.logs[log].is_compacted {
             return;
         }
+        let is_undetectable = spares_last && replica.lacks_checksums() && !self.topic_of(log).is_replicated;
+        // Nothing tells the only replica whether compaction has left that gap.
+        if is_undetectable && self.history.ledger.logs[log].is_compacted {
+            return;
+        }
         let path = dir.join(&*segment.file.name);
 
         let last_copies = self.last_copies(host, log, offsets.clone());
@@ -219,15 +227,17 @@ impl World {
             return;
         }
         if !last_copies.is_empty() {
-            // Without a marker, its transaction has another outcome. Without the end, offsets are assigned again.
-            let has_marker = last_copies.iter().any(|offset| self.history.ledger.logs[log].record(*offset).is_marker);
-            if !is_lossy || has_marker || is_at_end {
+            // Without the end, offsets are assigned again.
+            if !is_lossy || is_at_end {
                 return;
             }
             self.allow_loss(log, &last_copies);
         }
         self.replicas[log].hosts[host].faults.insert(inode, faults);
         self.harm(host, &path, &harm);
+        for index in ["index", "timeindex", "txnindex"].iter().filter(|_| kind == Harm::DeleteSegmentFiles) {
+            self.hosts[host].disk.delete(&path.with_extension(index));
+        }
         self.note_corruption(host, log, what, format_args!("{}, {harm:?}, offsets {offsets:?}", path.display()));
     }
 
@@ -383,6 +393,7 @@ impl World {
         }
         self.replicas[log].hosts[host].was_corrupted = true;
         self.history.ledger.was_corrupted = true;
+        self.end_rack_guarantees();
     }
 }
 

@@ -42,8 +42,22 @@ impl World {
         // The disk of a dying node may already have stopped.
         let Ok((free, total)) = one.disk.space(Path::new("/")) else { return };
         one.disk.set_capacity(total - free + free_bytes);
-        (one.is_full, self.history.a_disk_was_full) = (true, true);
-        self.count("full disks");
+        self.note_full_disk(host, "full disks", for_ns);
+    }
+
+    pub(super) fn exceed_quota(&mut self, host: usize, after_writes: u64, for_ns: u64) {
+        self.hosts[host].disk.fill_after(after_writes, u64::MAX);
+        // A node that cannot even rename a file has no way to record what retention deletes. After a crash, it has to
+        // report those segments as missing.
+        self.hosts[host].disk.spare_renames();
+        // Deleting the reserve does not help.
+        self.history.a_reserve_ran_out = true;
+        self.note_full_disk(host, "exceeded disk quotas", for_ns);
+    }
+
+    fn note_full_disk(&mut self, host: usize, what: &'static str, for_ns: u64) {
+        (self.hosts[host].is_full, self.history.a_disk_was_full) = (true, true);
+        self.count(what);
         self.after(for_ns, Event::Room { host });
     }
 
@@ -60,6 +74,7 @@ impl World {
         if std::mem::take(&mut self.hosts[host].is_full) {
             self.note(format_args!("host {host}: the disk has free space again"));
             self.hosts[host].disk.set_capacity(u64::MAX);
+            self.hosts[host].disk.fill_after(0, 0);
         }
     }
 }

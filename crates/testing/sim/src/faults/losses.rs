@@ -17,7 +17,7 @@ use quorum::{Formatter, InitialVoters, default_records, format};
 use storage::disk::FaultDisk;
 
 use crate::{
-    history::Held,
+    history::{Held, Topic},
     host::{host_of, true_time},
     outcome::Violation,
     plan::Death,
@@ -61,11 +61,18 @@ impl World {
         }
     }
 
-    /// The hosts lose their power and their disks, whatever else has happened.
+    /// The hosts lose their power and their disks. Topics that [survive](Topic::survives_rack_loss) this by their
+    /// config are not asked whether they have another copy.
     pub(super) fn destroy(&mut self, hosts: &[usize], down_ns: u64) {
-        self.count("racks destroyed");
         self.black_out(hosts, down_ns);
-        hosts.iter().for_each(|host| self.change_disk(*host));
+        if hosts.iter().filter(|host| self.try_to_change_disk(**host)).count() == hosts.len() {
+            self.count("racks destroyed");
+        }
+    }
+
+    /// No config covers the loss of a rack together with another loss.
+    pub(super) fn end_rack_guarantees(&mut self) {
+        self.history.topics.iter_mut().for_each(|topic| topic.survives_rack_loss = false);
     }
 
     /// Goes on with stopping all nodes.
@@ -134,18 +141,22 @@ impl World {
 
     /// The disk of a node that is about to start is gone, if the others have enough.
     pub(super) fn lose_disk(&mut self, host: usize) {
-        if self.hosts.len() > 2
-            && self.hosts[host].is_starting
-            && !self.is_metadata_corrupt()
-            && self.may_lose_replicas(host)
-            && let Some(replacement) = self.replacement(host)
-        {
-            if replacement == Replacement::Empty {
-                self.count("disks lost whose voters must not count");
-                self.hosts[host].backup = None;
-            }
-            self.change_disk(host);
+        if self.hosts[host].is_starting {
+            self.end_rack_guarantees();
+            self.try_to_change_disk(host);
         }
+    }
+
+    /// Returns whether the other disks have enough for that.
+    fn try_to_change_disk(&mut self, host: usize) -> bool {
+        let has_copies = self.hosts.len() > 2 && !self.is_metadata_corrupt() && self.may_lose_replicas(host);
+        let Some(replacement) = has_copies.then(|| self.replacement(host)).flatten() else { return false };
+        if replacement == Replacement::Empty {
+            self.count("disks lost whose voters must not count");
+            self.hosts[host].backup = None;
+        }
+        self.change_disk(host);
+        true
     }
 
     /// Remembers who the voters are, as long as somebody knows. The node of `dying` is about to end.
@@ -216,8 +227,8 @@ impl World {
             || wins_by_it(0)
             || choices.iter().flatten().any(|candidate| wins_by_it(votes(Some(*candidate))));
         let id = self.hosts[host].id();
-        let compared = self.history.topics.iter().filter(|topic| topic.is_replicated && !topic.skips_record_checks);
-        let compared = compared.map(|topic| topic.id).collect::<Vec<_>>();
+        let is_judged = |topic: &&Topic| topic.is_replicated && !topic.skips_record_checks || topic.survives_rack_loss;
+        let compared = self.history.topics.iter().filter(is_judged).map(|topic| topic.id).collect::<Vec<_>>();
         let topics = image.topics.iter().filter(|topic| !compared.contains(&topic.id));
         let mut partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |(p, one)| (topic, *p, one)));
         let is_spare = partitions.all(|(topic, p, one)| {

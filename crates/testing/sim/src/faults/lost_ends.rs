@@ -26,6 +26,7 @@ impl World {
                 let backup = backup.filter(|backup| self.replica_dir(backup, host, (i, p)).as_ref() == Some(&dir));
                 if let Some(what) = self.lose_end(host, &dir, backup).expect("the disk works") {
                     self.history.a_log_lost_its_end = true;
+                    self.end_rack_guarantees();
                     self.count(what);
                     self.note(format_args!("host {host}, {}: {what}", dir.display()));
                     self.history.topics[i].partitions[p].set_held(host, None);

@@ -13,6 +13,8 @@ pub(crate) enum TopicFact {
     Present(Option<Uuid>),
     /// The result of a creation or deletion is unknown.
     Doubtful,
+    /// A mirror creates it, at a time that no client knows.
+    Mirrored,
 }
 
 /// What is known about the cluster.

@@ -7,7 +7,7 @@ use std::ops::Range;
 use protocol::{
     records::{ControlRecordType, RecordBatch},
     sorted::SortedMap,
-    types::{BrokerId, LeaderEpoch, ProducerId, Timestamp},
+    types::{BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp},
 };
 
 use crate::plan::Topic;
@@ -41,10 +41,18 @@ pub(crate) struct CommittedLog {
     /// As in `orders-0`.
     pub(crate) dir_name: String,
     pub(crate) retention_ms: Option<i64>,
+    pub(crate) is_size_limited: bool,
     pub(crate) is_compacted: bool,
     pub(crate) is_tiered: bool,
+    /// Whether a mirror may write it. It then has the gaps of its source, and `milena mirror recover` truncates it.
+    pub(crate) is_mirrored: bool,
+    pub(crate) allows_unclean_elections: bool,
+    /// The first offset that it has ever been truncated to. Replicas may lag behind the ledger from there on.
+    pub(crate) truncated_to: Option<i64>,
     /// The leader epoch that each replica has applied.
     pub(crate) leader_epochs: SortedMap<BrokerId, LeaderEpoch>,
+    /// The newest epoch in which a replica has led.
+    pub(crate) last_leader_epoch: Option<LeaderEpoch>,
     /// The highest offset before which records have expired or a client has asked to delete them, and the highest
     /// acknowledged one.
     pub(crate) trim_requested: i64,
@@ -68,22 +76,58 @@ pub(crate) struct CommittedLog {
 /// A committed record.
 #[derive(Debug)]
 pub(crate) struct Record {
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
     pub(crate) timestamp: Timestamp,
-    batch: Batch,
+    pub(crate) batch: Batch,
+    /// Whether this log never had a record at this offset.
+    pub(crate) is_gap: bool,
     pub(crate) is_marker: bool,
+    /// The offsets of the transaction that this marker ends.
+    decides: Vec<i64>,
     pub(crate) is_aborted: bool,
+    /// The offset of the marker that has committed its transaction.
+    committed_at: Option<i64>,
+    /// Whether a truncation has removed the marker of its transaction, so that replicas may disagree about it.
+    pub(crate) was_reopened: bool,
     is_superseded: bool,
     /// Whether the simulator may have destroyed its last copy.
     pub(crate) may_be_lost: bool,
 }
 
 #[derive(Clone, Debug)]
-struct Batch {
-    offsets: Range<i64>,
-    epoch: LeaderEpoch,
+pub(crate) struct Batch {
+    pub(crate) offsets: Range<i64>,
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) producer: (ProducerId, ProducerEpoch),
     crc: u32,
+}
+
+impl Record {
+    /// One without contents.
+    fn of(batch: Batch) -> Self {
+        Self {
+            key: None,
+            value: None,
+            timestamp: Timestamp::NONE,
+            batch,
+            is_gap: false,
+            is_marker: false,
+            decides: Vec::new(),
+            is_aborted: false,
+            committed_at: None,
+            was_reopened: false,
+            is_superseded: false,
+            may_be_lost: false,
+        }
+    }
+}
+
+impl Batch {
+    fn none(offset: i64) -> Self {
+        let producer = (ProducerId::NONE, ProducerEpoch::NONE);
+        Self { offsets: offset..offset + 1, epoch: LeaderEpoch::NONE, producer, crc: 0 }
+    }
 }
 
 impl Ledger {
@@ -94,15 +138,18 @@ impl Ledger {
 }
 
 impl CommittedLog {
-    pub(crate) fn new(topic: usize, partition: usize, planned: &Topic) -> Self {
+    pub(crate) fn new(topic: usize, partition: usize, planned: &Topic, is_mirrored: bool) -> Self {
         Self {
             topic,
             name: planned.name.clone(),
             partition,
             dir_name: format!("{}-{partition}", planned.name),
             retention_ms: planned.config("retention.ms").and_then(|ms| ms.parse().ok()).filter(|ms| *ms >= 0),
-            is_compacted: planned.config("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
-            is_tiered: planned.config("remote.storage.enable") == Some("true"),
+            is_size_limited: planned.config("retention.bytes").is_some(),
+            is_compacted: planned.is_compacted(),
+            is_tiered: planned.is_tiered(),
+            is_mirrored,
+            allows_unclean_elections: planned.allows_unclean_elections(),
             ..Self::default()
         }
     }
@@ -125,28 +172,36 @@ impl CommittedLog {
         &self.records[offset as usize]
     }
 
-    /// Adds the uncompressed batch at [`end`](Self::end).
+    /// Adds the uncompressed batch at [`end`](Self::end). That of a mirror may be further on, and lack records.
     pub(crate) fn commit(&mut self, batch: &RecordBatch<'_>) -> Result<(), String> {
-        let offsets = batch.base_offset.0..batch.next_offset().0;
-        let known = Batch { offsets: offsets.clone(), epoch: batch.partition_leader_epoch, crc: batch.crc };
+        let (offsets, producer) =
+            (batch.base_offset.0..batch.next_offset().0, (batch.producer_id, batch.producer_epoch));
+        if !self.is_mirrored && i64::from(batch.record_count) != offsets.end - offsets.start {
+            return Err(format!("the new batch {offsets:?} lacks records"));
+        }
+        // A log that starts in the middle of a batch gets the whole batch.
+        self.records.truncate(offsets.start as usize);
+        self.skip_to(offsets.start, Batch::none);
+        let known = Batch { offsets: offsets.clone(), epoch: batch.partition_leader_epoch, producer, crc: batch.crc };
         let is_marker = batch.attributes.is_control();
         for record in batch.records(batch.body()) {
             let record = record.map_err(|error| format!("{error:?}"))?;
+            self.skip_to(record.offset.0, |_| known.clone());
+            let decides = is_marker.then(|| self.open.remove(&batch.producer_id)).flatten().unwrap_or_default();
             self.records.push(Record {
                 key: record.key.map(<[u8]>::to_vec),
                 value: record.value.map(<[u8]>::to_vec),
                 timestamp: record.timestamp,
-                batch: known.clone(),
                 is_marker,
-                is_aborted: false,
-                is_superseded: false,
-                may_be_lost: false,
+                decides: decides.clone(),
+                ..Record::of(known.clone())
             });
             if is_marker {
                 let is_aborted = record.key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort);
-                for offset in self.open.remove(&batch.producer_id).unwrap_or_default() {
+                for offset in decides {
                     self.records[offset as usize].is_aborted = is_aborted;
                     if !is_aborted {
+                        self.records[offset as usize].committed_at = Some(record.offset.0);
                         self.supersede(offset);
                     }
                 }
@@ -156,7 +211,57 @@ impl CommittedLog {
                 self.supersede(record.offset.0);
             }
         }
-        if self.end() == offsets.end { Ok(()) } else { Err(format!("the new batch {offsets:?} lacks records")) }
+        self.skip_to(offsets.end, |_| known.clone());
+        Ok(())
+    }
+
+    fn skip_to(&mut self, offset: i64, batch: impl Fn(i64) -> Batch) {
+        self.records.extend((self.end()..offset).map(|offset| Record { is_gap: true, ..Record::of(batch(offset)) }));
+    }
+
+    /// Follows a leader that has moved its log start without a request. A mirror may move it beyond its end.
+    pub(crate) fn start_at(&mut self, offset: i64) {
+        self.trim_requested = self.trim_requested.max(offset);
+        if self.is_mirrored {
+            self.skip_to(offset, Batch::none);
+        }
+    }
+
+    /// Takes back the records from `offset` on, which reopens the transactions that ended there.
+    pub(crate) fn truncate(&mut self, offset: i64) {
+        for marker in self.records.split_off(offset as usize).into_iter().rev().filter(|it| !it.decides.is_empty()) {
+            self.open.insert(marker.batch.producer.0, marker.decides);
+        }
+        for offsets in self.open.values_mut() {
+            offsets.retain(|open| *open < offset);
+            for open in offsets {
+                let record = &mut self.records[*open as usize];
+                (record.is_aborted, record.committed_at, record.was_reopened) = (false, None, true);
+            }
+        }
+        self.trim_requested = self.trim_requested.min(offset);
+        self.truncated_to = Some(self.truncated_to.map_or(offset, |earlier| earlier.min(offset)));
+    }
+
+    /// Whether its leaders may take back committed records, which other replicas then keep for a while.
+    pub(crate) fn may_be_truncated(&self) -> bool {
+        self.is_mirrored || self.allows_unclean_elections
+    }
+
+    /// Whether a discard may have aborted the committed transaction of a record, because nothing showed its outcome.
+    pub(crate) fn may_be_presumed_aborted(&self, offset: i64) -> bool {
+        let committed_at = self.record(offset).committed_at.filter(|_| !self.discarded.is_empty());
+        committed_at.is_some_and(|marker| (offset + 1..=marker).any(|between| self.was_salvaged(between)))
+    }
+
+    /// Whether a batch with this checksum was committed, at any offset.
+    pub(crate) fn has_batch(&self, crc: u32) -> bool {
+        self.records.iter().any(|record| record.batch.crc == crc)
+    }
+
+    /// The offset below which all transactions have ended.
+    pub(crate) fn last_stable_offset(&self) -> i64 {
+        self.open.values().flatten().copied().min().unwrap_or(self.end())
     }
 
     /// Lets a record compete for its key. That of a transaction does so at its commit, when a later one may have won.
@@ -173,16 +278,7 @@ impl CommittedLog {
     pub(crate) fn skip_abandoned(&mut self) -> bool {
         let offset = self.end();
         let is_abandoned = self.abandoned.iter().any(|offsets| offsets.contains(&offset));
-        self.records.extend(is_abandoned.then(|| Record {
-            key: None,
-            value: None,
-            timestamp: Timestamp::NONE,
-            batch: Batch { offsets: offset..offset + 1, epoch: LeaderEpoch::NONE, crc: 0 },
-            is_marker: false,
-            is_aborted: false,
-            is_superseded: false,
-            may_be_lost: true,
-        }));
+        self.records.extend(is_abandoned.then(|| Record { may_be_lost: true, ..Record::of(Batch::none(offset)) }));
         is_abandoned
     }
 
@@ -211,7 +307,7 @@ impl CommittedLog {
             return altered(&format!("the epoch {}, not {}", batch.partition_leader_epoch, known.batch.epoch));
         }
         if known.batch.crc == batch.crc {
-            return Ok(offsets.collect());
+            return Ok(offsets.filter(|offset| !self.record(*offset).is_gap).collect());
         }
         let mut found = Vec::new();
         for record in batch.records(batch.body()) {
@@ -240,9 +336,10 @@ impl CommittedLog {
 
     /// Whether the topic's policy keeps a committed record.
     pub(crate) fn is_retained(&self, offset: i64) -> bool {
-        let Record { value, is_marker, is_aborted, is_superseded, .. } = self.record(offset);
-        let is_obsolete = *is_superseded || *is_marker || *is_aborted || value.is_none();
-        offset >= self.trim_requested && !(self.is_compacted && is_obsolete)
+        let Record { value, is_gap, is_marker, is_aborted, is_superseded, .. } = self.record(offset);
+        let is_obsolete =
+            || *is_superseded || *is_marker || *is_aborted || value.is_none() || self.may_be_presumed_aborted(offset);
+        offset >= self.trim_requested && !is_gap && !(self.is_compacted && is_obsolete())
     }
 
     /// See the [module](self).

@@ -60,6 +60,8 @@ pub(crate) struct PartitionLog {
     pub(crate) losses: u32,
     /// By host: what its disk must still have.
     held: SortedMap<usize, Held>,
+    /// Until when clients may get responses from a leader that an unclean election has replaced.
+    forked_until_ns: Option<u64>,
 }
 
 impl PartitionLog {
@@ -68,6 +70,9 @@ impl PartitionLog {
     /// # Errors
     /// That contradicts what is known.
     pub(crate) fn learn(&mut self, offset: i64, value: u64, kept: Kept, is_ordered: bool) -> Result<(), String> {
+        if self.is_forked() {
+            return Ok(());
+        }
         if let Some(known) = self.by_offset.get_mut(&offset) {
             if known.value != value {
                 return Err(format!("value {value:#x}, where {:#x} was before", known.value));
@@ -88,6 +93,23 @@ impl PartitionLog {
         self.by_offset.insert(offset, Known { value, kept });
         self.by_value.insert(value, offset);
         Ok(())
+    }
+
+    /// Whether two leaders commit different records at the same offsets. Clients then learn nothing reliable.
+    pub(crate) fn is_forked(&self) -> bool {
+        self.forked_until_ns.is_some()
+    }
+
+    /// `until_ns`: when the responses arrive that a replaced leader sends now, if there is one.
+    pub(crate) fn track_fork(&mut self, now_ns: u64, until_ns: Option<u64>) {
+        // A client that changes from one leader to the other finds records missing.
+        self.losses += u32::from(self.is_forked() || until_ns.is_some());
+        self.forked_until_ns = until_ns.or(self.forked_until_ns.filter(|until_ns| *until_ns >= now_ns));
+    }
+
+    /// Allows the loss of the records that only other hosts had in sync.
+    pub(crate) fn excuse_all_but(&mut self, host: usize) {
+        self.held.retain(|other, _| *other == host);
     }
 
     pub(crate) fn value_at(&self, offset: i64) -> Option<u64> {

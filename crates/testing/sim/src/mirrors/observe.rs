@@ -13,12 +13,13 @@ use replica_manager::{FetchIsolation, Partition};
 use storage::disk::wait_in_shortage;
 
 use super::{
-    A, B, Cleanup, NAMES, PARTITIONS, Regions, Side, TOPIC,
+    A, B, NAMES, PARTITIONS, Regions, Side, TOPIC,
     actor::frame,
     ledger::{Kind, Record, Stored, Term},
     other,
 };
 use crate::{
+    history::CommittedLog,
     host::{Host, Look, host_of},
     wires::{Connection, End},
     world::requests::answer,
@@ -54,11 +55,11 @@ impl Host {
 impl Regions {
     /// Brings the ledger up to date after an event in a cluster.
     pub(super) fn observe(&mut self, side: Side) -> Result<(), String> {
-        for host in 0..self.clusters[side].world.hosts.len() {
-            if !self.clusters[side].world.hosts[host].has_changed_since(Look::Mirrors) {
-                continue;
-            }
-            self.observe_metadata(side, host);
+        let hosts = self.clusters[side].world.hosts.iter_mut().enumerate();
+        let changed: Vec<_> =
+            hosts.filter_map(|(i, host)| host.has_changed_since(Look::Mirrors).then_some(i)).collect();
+        changed.iter().for_each(|host| self.observe_metadata(side, *host));
+        for host in changed {
             for partition in 0..PARTITIONS {
                 self.observe_log(side, host, partition)
                     .map_err(|what| format!("{}, host {host}, {TOPIC}-{partition}: {what}", NAMES[side]))?;
@@ -87,19 +88,21 @@ impl Regions {
     }
 
     fn observe_log(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
-        let machine = &self.clusters[side].world.hosts[host];
-        let Some(leader) = machine.led(partition) else { return Ok(()) };
+        let world = &self.clusters[side].world;
+        let Some(leader) = world.hosts[host].led(partition) else { return Ok(()) };
+        // Reading such a log through its node would show it the corruption, and miss the remote segments.
+        let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
         let term = Term {
             side,
             partition,
             host,
-            id: (leader.leader_epoch(), machine.life),
+            id: (leader.leader_epoch(), world.hosts[host].life),
             start: leader.log_start().0,
-            high_watermark: leader.high_watermark().0,
-            end: leader.log_end().0,
+            high_watermark: committed.map_or(leader.high_watermark().0, CommittedLog::end),
+            end: committed.map_or(leader.log_end().0, CommittedLog::end),
         };
         let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
-        let stored = self.read(&leader, from)?;
+        let stored = committed.map_or_else(|| self.read(&leader, from), |log| self.read_committed(log, from))?;
         let Term { id: (epoch, _), start, high_watermark, end, .. } = term;
         let line = format_args!("host {host} leads {TOPIC}-{partition} in {epoch}: {start}..{high_watermark}..{end}");
         self.note(side, line);
@@ -111,14 +114,7 @@ impl Regions {
         let walked = leader.walk_from(Offset(from), |batch| {
             for record in batch.records(batch.body()) {
                 let record = record.map_err(|error| format!("{error:?}"))?;
-                let control = record.key.filter(|_| batch.attributes.is_control()).map(ControlRecordType::from_key);
-                let kind = match control {
-                    None => Kind::Data(self.ledger.value_of(record.value.unwrap_or_default())?),
-                    Some(Some(ControlRecordType::Commit)) => Kind::Commit,
-                    Some(Some(ControlRecordType::Abort)) => Kind::Abort,
-                    Some(Some(ControlRecordType::ProducerReset)) => Kind::ProducerReset,
-                    Some(other) => return Err(format!("an unexpected control record: {other:?}")),
-                };
+                let kind = self.kind_of(batch.attributes.is_control(), record.key, record.value)?;
                 let producer = (batch.producer_id, batch.producer_epoch);
                 let record = Record { offset: record.offset.0, kind, producer, timestamp: record.timestamp };
                 stored.push((record, batch.partition_leader_epoch));
@@ -127,6 +123,26 @@ impl Regions {
         });
         walked.map_err(|error| error.to_string())?;
         Ok(stored)
+    }
+
+    fn read_committed(&self, log: &CommittedLog, from: i64) -> Result<Vec<Stored>, String> {
+        let records = (from..log.end()).map(|offset| (offset, log.record(offset))).filter(|(_, record)| !record.is_gap);
+        let stored = records.map(|(offset, record)| {
+            let kind = self.kind_of(record.is_marker, record.key.as_deref(), record.value.as_deref())?;
+            let (producer, timestamp) = (record.batch.producer, record.timestamp);
+            Ok((Record { offset, kind, producer, timestamp }, record.batch.epoch))
+        });
+        stored.collect()
+    }
+
+    fn kind_of(&self, is_control: bool, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Kind, String> {
+        Ok(match key.filter(|_| is_control).map(ControlRecordType::from_key) {
+            None => Kind::Data(self.ledger.value_of(value.unwrap_or_default())?),
+            Some(Some(ControlRecordType::Commit)) => Kind::Commit,
+            Some(Some(ControlRecordType::Abort)) => Kind::Abort,
+            Some(Some(ControlRecordType::ProducerReset)) => Kind::ProducerReset,
+            Some(other) => return Err(format!("an unexpected control record: {other:?}")),
+        })
     }
 
     /// Sends a status request to each broker, and checks the divergences that they report.
@@ -208,7 +224,7 @@ impl Regions {
             fault.is_some_and(|fault| match fault.kind {
                 MirrorFaultKind::SourceIsMirror => !source.is_writable(),
                 // The operator recovers the other topics.
-                MirrorFaultKind::Diverged { .. } => self.scenario.cleanup == Cleanup::Compaction,
+                MirrorFaultKind::Diverged { .. } => !self.scenario.is_recoverable(),
                 _ => false,
             })
         };

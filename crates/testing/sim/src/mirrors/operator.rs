@@ -139,7 +139,10 @@ impl Operator {
         use TopicState::{LogAlignment, Mirroring, Paused, Stopped, Stopping};
         let (state, at_source) = (regions.clusters[side].state(), regions.clusters[other(side)].state());
         let roll = regions.rng.u8(..100);
-        let may_recover = regions.scenario.cleanup != Cleanup::Compaction && (regions.is_ending || roll < 85);
+        let may_recover = match regions.is_ending {
+            true => regions.scenario.is_recoverable(),
+            false => regions.scenario.cleanup != Cleanup::Compaction && roll < 85,
+        };
         if may_recover && matches!(state, Some(LogAlignment | Mirroring)) && self.recover(regions, side)? {
             return Ok(());
         }

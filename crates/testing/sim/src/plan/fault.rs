@@ -54,6 +54,10 @@ pub(crate) enum FaultKind {
     FillDisk {
         free_bytes: u64,
     },
+    /// The disk is full in the middle of an operation, although it reports free space.
+    ExceedQuota {
+        after_writes: u64,
+    },
     /// Fails a log directory until the host is power cycled.
     FailDir,
     /// Leaves the node only this many file descriptors.
@@ -136,6 +140,8 @@ pub(crate) enum Harm {
     BadSectors,
     TruncateSegment,
     DeleteSegment,
+    /// Also deletes its indexes.
+    DeleteSegmentFiles,
     Index,
     EpochCheckpoint,
     SegmentList,

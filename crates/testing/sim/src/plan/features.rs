@@ -72,6 +72,8 @@ pub enum Feature {
     LostDisks,
     /// Replicas that lose the end of their logs
     LostEnds,
+    /// Outages that leave only a replica that is not in sync, with unclean.leader.election.enable
+    UncleanElections,
     /// Rolling restarts
     RollingRestarts,
     /// Controllers that are removed from the quorum
@@ -88,21 +90,6 @@ pub enum Feature {
 
 use Feature::*;
 
-/// The pairs that the checks cannot judge yet. No seed combines them.
-const CONFLICTS: &[(Feature, &[Feature])] = &[
-    // Mirrors have their own clients and ledger, which assume one plain topic and clusters that keep their disks.
-    (Mirrors, &[Restores, Racks, Producers, Groups, Transactions, Compaction, Retention, Admin, Reassignments, Tiers]),
-    (Mirrors, &[ShareGroups, Quotas, LogDirs, LostDisks, LostEnds, Corruption]),
-    // A restore brings back only tiered topics, and its cluster has a single controller.
-    (
-        Restores,
-        &[Racks, Producers, Groups, Pipelines, Compaction, Retention, Admin, Acls, Reassignments, Quotas, LogDirs],
-    ),
-    (Restores, &[ShareGroups, DynamicQuorum, LostDisks, LostEnds, RollingRestarts, Corruption, CorruptMetadata]),
-    // A rack is destroyed without asking whether other faults have left enough copies.
-    (Racks, &[Admin, DynamicQuorum, LostDisks, LostEnds, Corruption, CorruptMetadata]),
-];
-
 impl Feature {
     pub(super) fn is_fault(self) -> bool {
         self >= Crashes
@@ -114,6 +101,7 @@ impl Feature {
             Mirrors | Restores => 5,
             ShareGroups => 8,
             Acls | Quotas | Retention | OpenFiles | RollingRestarts | VoterChanges | FailedDirs | LostBatches => 10,
+            UncleanElections => 12,
             Groups | Transactions | Pipelines | Compaction | Admin | Clocks | Pauses | FullDisks | LostEnds => 15,
             Tiers | LogDirs | DynamicQuorum | Disconnects | LostDisks | CorruptMetadata => 20,
             Corruption | NetworkPartitions | Producers => 30,
@@ -125,9 +113,7 @@ impl Feature {
         match self {
             Racks => hosts == 5,
             Reassignments => hosts >= 4,
-            Restores => hosts <= 3,
-            Mirrors => hosts == 1 || hosts == 3,
-            LostDisks | LostEnds | CorruptMetadata => hosts >= 3,
+            LostDisks | LostEnds | UncleanElections | CorruptMetadata => hosts >= 3,
             DynamicQuorum | NetworkPartitions | RollingRestarts | VoterChanges => hosts >= 2,
             _ => true,
         }
@@ -139,7 +125,7 @@ impl Feature {
             Pipelines => &[Transactions],
             // A failed directory loses its unsynced writes.
             FailedDirs => &[LogDirs, PowerCuts],
-            LostEnds => &[Producers],
+            LostEnds | UncleanElections => &[Producers],
             VoterChanges => &[DynamicQuorum],
             StoreFaults => &[Tiers],
             LostBatches => &[Corruption],
@@ -147,9 +133,9 @@ impl Feature {
         }
     }
 
+    /// A restore starts a new cluster, which has no mirror. All other features combine.
     fn conflicts_with(self, other: Self) -> bool {
-        let is_listed = |one, other| CONFLICTS.iter().any(|(first, rest)| *first == one && rest.contains(&other));
-        is_listed(self, other) || is_listed(other, self)
+        (self.min(other), self.max(other)) == (Mirrors, Restores)
     }
 }
 
@@ -217,7 +203,7 @@ impl Features {
         // Tiers and corruption need records to work on.
         let mut writers = vec![Producers, Transactions, ShareGroups, Retention];
         writers.extend([Compaction, Groups].into_iter().filter(|_| !features.has(Tiers)));
-        if !writers.iter().any(|writer| features.has(*writer)) {
+        if !features.has(Mirrors) && !writers.iter().any(|writer| features.has(*writer)) {
             writers.insert(0, pick(rng, &[Producers, Producers, writers[writers.len() - 1], Transactions]));
             features.enable_one(&writers, constraints);
         }

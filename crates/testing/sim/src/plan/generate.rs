@@ -2,22 +2,32 @@
 //! common in another: tiny segments, slow fsyncs, a metadata snapshot every few records.
 
 use fastrand::Rng;
-use metadata::topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use metadata::{
+    mirror::COPIED_CONFIGS,
+    topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE},
+};
 use protocol::sorted::SortedSet;
 
 use super::{
-    Cleanup, Cluster, ConstraintError, Constraints, Death,
+    Cluster, ConstraintError, Constraints, Death,
     Feature::{self, *},
-    MIN_INSYNC_RACKS, Mirror, Node, Plan, RemoteStore, Topic, Workload,
+    MIN_INSYNC_RACKS, Mirror, Node, Plan, RemoteStore, Topic, UNCLEAN_ELECTIONS, Workload,
     features::Features,
 };
-use crate::random::{Streams, chance, pick};
+use crate::{
+    mirrors,
+    random::{Streams, chance, pick},
+    settings::SESSION_MS,
+};
 
 mod configs;
 mod faults;
 
 /// A topic with one replica, even in a cluster.
 const UNREPLICATED: &str = "single";
+
+/// A topic with two replicas, so that a majority of the controllers is left when only its follower runs.
+const UNCLEAN: &str = "unclean";
 
 impl Plan {
     /// The plan of a seed, and its features.
@@ -30,7 +40,7 @@ impl Plan {
         let features = Features::draw(rng, constraints)?;
         let duration_ms = (duration_ms(&features, rng) * constraints.duration_percent.unwrap_or(100) / 100).max(1);
         let mut used: SortedSet<_> = features.enabled.iter().copied().filter(|feature| !feature.is_fault()).collect();
-        let mut cluster = |name: &str, features: &Features| {
+        let mut cluster = |name: &str, features: &Features, source: Option<&Cluster>| {
             let mut generator = Generator {
                 rng: streams.stream(name),
                 features,
@@ -40,24 +50,27 @@ impl Plan {
             };
             generator.add_nodes();
             generator.add_configs();
+            if features.has(Mirrors) {
+                generator.add_mirrored_topic(source);
+            }
             generator.add_workloads();
             used.extend(generator.add_faults());
             generator.add_ending();
             generator.cluster
         };
+        let first = cluster("cluster", &features, None);
         let mirror = features.has(Mirrors).then(|| {
-            use Cleanup::{Compaction, DeleteRecords, None, Retention};
             // Three hosts cost about ten times as much as one.
-            let hosts = if chance(rng, 25) { 3 } else { 1 };
+            let hosts = pick(rng, &[1, 1, 1, 1, 1, 3, features.hosts, features.hosts]);
+            let is_cleaned = |topic: &Topic| topic.is_compacted() || topic.config("retention.bytes").is_some();
             Mirror {
-                lossy: chance(rng, 25),
-                cleanup: pick(rng, &[None, None, None, Compaction, Retention, DeleteRecords]),
+                deletes_records: !first.topic(mirrors::TOPIC).is_some_and(is_cleaned) && chance(rng, 25),
                 max_bytes_per_second: chance(rng, 20).then_some(150),
                 round_trip_ms: pick(rng, &[1, 70]),
-                cluster: cluster("second cluster", &features.for_hosts(hosts)),
+                cluster: cluster("second cluster", &features.for_hosts(hosts), Some(&first)),
             }
         });
-        let cluster = cluster("cluster", &features);
+        let cluster = first;
         // The last faults get time to outlast a session, too.
         let ends_ms = cluster.faults.iter().filter(|_| features.hosts > 1).map(|fault| fault.at_ms + fault.for_ms);
         let duration_ms = ends_ms.max().unwrap_or(0).clamp(duration_ms, duration_ms + 5_000);
@@ -78,6 +91,11 @@ fn duration_ms(features: &Features, rng: &mut Rng) -> u64 {
         () if features.is_single_fault => 2_000,
         () => pick(rng, &[4_000, 10_000]),
     }
+}
+
+/// A member of a group that pauses for longer than its session never gets anything done.
+fn member_pace_ms(pace_ms: u64) -> u64 {
+    pace_ms.min(SESSION_MS / 2)
 }
 
 /// Builds one cluster.
@@ -111,16 +129,26 @@ impl Generator<'_> {
         self.cluster.scheduling_delay_us = self.pick(&[1, 2_000, 30_000]);
         self.cluster.dynamic_quorum = self.has(DynamicQuorum);
         let may_be_local =
-            self.hosts() == 1 && !self.has_any(&[Restores, StoreFaults, Corruption, Retention, ShareGroups]);
+            self.hosts() == 1 && !self.has_any(&[Mirrors, Restores, StoreFaults, Corruption, Retention, ShareGroups]);
         let store = if may_be_local && self.rng.bool() { RemoteStore::Local } else { RemoteStore::Shared };
         self.cluster.remote_store = self.has(Tiers).then_some(store);
+        let needs_peers = self.has_any(&[
+            Racks,
+            Reassignments,
+            DynamicQuorum,
+            LostDisks,
+            UncleanElections,
+            Corruption,
+            CorruptMetadata,
+        ]);
+        let has_one_controller = self.has(Restores) && !needs_peers;
         for host in 0..self.features.hosts {
             let (offsets, drifts): (&[i64], &[i64]) = match self.has(Clocks) {
                 true => (&[0, 30, -700, 3_600_000], &[0, 200, 50_000, -50_000]),
                 false => (&[0], &[0]),
             };
             let node = Node {
-                broker_only: self.has(Restores) && host > 0,
+                broker_only: has_one_controller && host > 0,
                 rack: self.has(Racks).then_some(host / 2),
                 extra_dirs: if self.has(LogDirs) { self.rng.u8(1..=2) } else { 0 },
                 open_files_max: self.has(OpenFiles).then(|| self.pick(&[64, 128, 1024])),
@@ -134,6 +162,11 @@ impl Generator<'_> {
 
     fn has_any(&self, features: &[Feature]) -> bool {
         features.iter().any(|feature| self.has(*feature))
+    }
+
+    /// Whether all other hosts can [get new disks](super::FaultKind::ReplaceReplicas) while the first one survives.
+    fn has_one_controller(&self) -> bool {
+        self.cluster.nodes.iter().any(|node| node.broker_only)
     }
 
     /// A pace at which a client does a few dozen operations while the faults last.
@@ -157,13 +190,13 @@ impl Generator<'_> {
         }
         if self.has(Groups) {
             let (topic, members) = (self.add_topic("consumed", 3, false, &[]), self.pick(&[0, 0, 1, 2, 3]));
-            self.add(|pace_ms| Workload::Commit { topic, members, pace_ms });
+            self.add(|pace_ms| Workload::Commit { topic, members, pace_ms: member_pace_ms(pace_ms) });
         }
         if self.has(ShareGroups) {
             let topic = self.add_deleting_topic("queue", 1, true, &[("internal.segment.bytes", "800")]);
             let members = self.rng.u8(1..=3);
             self.add(|pace_ms| Workload::Update { topic: topic.clone(), pace_ms });
-            self.add(|pace_ms| Workload::Share { topic, members, pace_ms });
+            self.add(|pace_ms| Workload::Share { topic, members, pace_ms: member_pace_ms(pace_ms) });
         }
         if self.has(Compaction) {
             let topic = self.add_compacted_topic("keyed", true);
@@ -212,14 +245,41 @@ impl Generator<'_> {
                 &[("retention.ms", "-1"), ("internal.segment.bytes", "2000")],
             );
         }
-        if self.has(Transactions) {
+        if self.has_any(&[Transactions, Mirrors]) {
             self.add_compacted_topic(TRANSACTION_STATE, ledger);
         }
         if self.has(ShareGroups) {
             self.add_topic(SHARE_GROUP_STATE, 1, ledger, &[("retention.ms", "-1"), ("internal.segment.bytes", "2000")]);
         }
-        if self.has_any(&[Groups, Pipelines, ShareGroups]) {
+        if self.has_any(&[Groups, Pipelines, ShareGroups, Mirrors]) {
             self.add_compacted_topic(CONSUMER_OFFSETS, ledger);
+        }
+    }
+
+    /// `source`: the first cluster, if this is the second one.
+    fn add_mirrored_topic(&mut self, source: Option<&Cluster>) {
+        if let Some(topic) = source.and_then(|source| source.topic(mirrors::TOPIC)) {
+            let replicas = vec![Vec::new(); mirrors::PARTITIONS];
+            let mut topic = Topic { replicas, ..topic.clone() };
+            topic.configs.retain(|name, _| COPIED_CONFIGS.contains(&name.as_str()) || name == "remote.storage.enable");
+            return self.cluster.topics.push(topic);
+        }
+        let cleanup = [None, None, None, None, Some(("cleanup.policy", "compact")), Some(("retention.bytes", "1000"))];
+        let cleanup = self.pick(&cleanup);
+        let mut configs = Vec::from_iter(cleanup);
+        if cleanup.is_some() || self.has_any(&[Corruption, Tiers]) {
+            // Unlike `internal.segment.bytes`, this is copied to the mirror.
+            configs.push(("segment.ms", "3000"));
+        }
+        let is_lossy = self.chance(if self.has_any(&[Corruption, Tiers]) { 5 } else { 25 });
+        if is_lossy {
+            configs.push(("milena.durability", "process-crash"));
+            configs.extend([(UNCLEAN_ELECTIONS, "true"), ("min.insync.replicas", "1")]);
+        }
+        if is_lossy || cleanup.is_some_and(|(name, _)| name == "cleanup.policy") {
+            self.add_topic(mirrors::TOPIC, mirrors::PARTITIONS, !is_lossy, &configs);
+        } else {
+            self.add_deleting_topic(mirrors::TOPIC, mirrors::PARTITIONS, true, &configs);
         }
     }
 
@@ -230,6 +290,12 @@ impl Generator<'_> {
             topics.push(self.add_plain_topic("unprotected", false));
         } else if !self.has(Racks) && self.chance(25) {
             topics.push(self.add_plain_topic(UNREPLICATED, false));
+        }
+        if self.has(UncleanElections) && self.has(Corruption) {
+            let topic = self.add_plain_topic(UNCLEAN, true);
+            self.add(|pace_ms| Workload::Update { topic, pace_ms });
+        } else if self.has(UncleanElections) {
+            topics.push(self.add_plain_topic(UNCLEAN, false));
         }
         for i in 0..self.pick(&[1, 1, 2]) {
             // Records with acks=1 may be lost when the only replica moves, as in Apache Kafka.
@@ -264,7 +330,12 @@ impl Generator<'_> {
         // A batch has about 100 bytes, so most segments end inside a transaction.
         let configs = [("internal.segment.bytes", self.pick(&["200", "400", "800"]))];
         let partitions = if self.has(Restores) { 2 } else { self.rng.usize(1..=if ledger { 2 } else { 3 }) };
-        let topic = self.add_deleting_topic("transactional", partitions, ledger, &configs);
+        // Without an auditor, the topic can be compacted, trimmed and lose batches.
+        let is_audited = self.has_any(&[Pipelines, Restores]) || !ledger;
+        let topic = match !is_audited && self.chance(30) {
+            true => self.add_compacted_topic("transactional", ledger),
+            false => self.add_deleting_topic("transactional", partitions, ledger, &configs),
+        };
         for _ in 0..self.pick(&[1, 1, 2]) {
             let (topic, version) = (topic.clone(), self.rng.u8(1..=2));
             // A transaction takes many requests, and as many again if it is copied.
@@ -274,10 +345,9 @@ impl Generator<'_> {
         if self.has(Pipelines) {
             let (from, to) = (topic.clone(), self.add_deleting_topic("copies", partitions, ledger, &configs));
             let members = self.rng.u8(1..=3);
-            self.add(|pace_ms| Workload::Copy { from, to, members, pace_ms: 2 * pace_ms });
+            self.add(|pace_ms| Workload::Copy { from, to, members, pace_ms: member_pace_ms(2 * pace_ms) });
         }
-        // Without an auditor, the topic can be trimmed and lose batches.
-        if self.has(Pipelines) || !ledger {
+        if is_audited {
             self.add(|pace_ms| Workload::Audit { topic, pace_ms });
         }
     }
@@ -291,7 +361,16 @@ impl Generator<'_> {
             self.cluster.workloads.push(Workload::Maintain { topics, pace_ms: 600 });
         }
         // Without tagged fields, a source cannot show that it lacks a record, or that it has removed it.
-        let loses_records = self.has_any(&[LostBatches, Compaction, Retention, Groups, ShareGroups, Transactions]);
+        let loses_records = self.has_any(&[
+            LostBatches,
+            Compaction,
+            Retention,
+            Groups,
+            ShareGroups,
+            Transactions,
+            Mirrors,
+            UncleanElections,
+        ]);
         if self.has(Corruption) && !loses_records && self.hosts() > 1 && self.rng.bool() {
             self.cluster.old_peer = Some(self.node_id());
         }
@@ -300,9 +379,9 @@ impl Generator<'_> {
     /// Whether the clients can continue after a topic of the ledger has lost records.
     fn is_expendable(&self, topic: &Topic) -> bool {
         let is_vital = match &*topic.name {
-            TRANSACTION_STATE | REMOTE_LOG_METADATA | SHARE_GROUP_STATE | "queue" => true,
-            CONSUMER_OFFSETS => self.has_any(&[Pipelines, ShareGroups]),
-            "transactional" | "copies" => self.has(Pipelines),
+            TRANSACTION_STATE | REMOTE_LOG_METADATA | SHARE_GROUP_STATE | "queue" | UNCLEAN | mirrors::TOPIC => true,
+            CONSUMER_OFFSETS => self.has_any(&[Pipelines, ShareGroups, Mirrors]),
+            "transactional" | "copies" => self.has_any(&[Pipelines, Restores]),
             _ => false,
         };
         topic.ledger && !is_vital
@@ -324,7 +403,7 @@ impl Generator<'_> {
     /// A topic with `cleanup.policy=delete`, which is the only kind that can be tiered.
     fn add_deleting_topic(&mut self, name: &str, partitions: usize, ledger: bool, configs: &[(&str, &str)]) -> String {
         let tiering =
-            [("remote.storage.enable", "true"), ("local.retention.bytes", self.pick(&["0", "0", "3000", "-2"]))];
+            [("remote.storage.enable", "true"), ("local.retention.bytes", self.pick(&["0", "0", "1000", "-2"]))];
         let configs = [configs, if self.has(Tiers) { &tiering } else { &[] }].concat();
         self.add_topic(name, partitions, ledger, &configs)
     }
@@ -333,11 +412,12 @@ impl Generator<'_> {
         let mut topic = Topic { name: name.to_owned(), ledger, ..Topic::default() };
         let all = 1..=i32::from(self.features.hosts);
         let (mut brokers, replicas): (Vec<_>, _) = match () {
+            () if name == UNCLEAN => (all.collect(), 2),
             // Two replicas in each of the first two racks.
             () if self.has(Racks) => ((1..=4).collect(), 4),
             // The first host survives when all replicas get new disks.
-            () if self.has(Restores) && (topic.is_internal() || self.hosts() == 1) => (vec![1], 1),
-            () if self.has(Restores) => (all.skip(1).collect(), self.rng.usize(1..self.hosts())),
+            () if self.has_one_controller() && topic.is_internal() => (vec![1], 1),
+            () if self.has_one_controller() => (all.skip(1).collect(), self.rng.usize(1..self.hosts())),
             () if name == UNREPLICATED => (all.collect(), 1),
             () => (all.collect(), self.hosts().min(3)),
         };
@@ -347,7 +427,7 @@ impl Generator<'_> {
         }
         let mut set = |name: &str, value: &str| topic.configs.insert(name.to_owned(), value.to_owned());
         // The ledger cannot follow a log whose committed records are lost and replaced.
-        if !ledger || self.has(PowerCuts) {
+        if !ledger || self.has_any(&[PowerCuts, Mirrors, Racks]) {
             set("milena.durability", "power-loss");
         }
         if replicas > 1 {
@@ -356,15 +436,17 @@ impl Generator<'_> {
         if self.has(Racks) && self.cluster.dynamic_configs.is_empty() {
             set(MIN_INSYNC_RACKS, &self.min_insync_racks.to_string());
         }
+        if name == UNCLEAN {
+            set(UNCLEAN_ELECTIONS, "true");
+            set("min.insync.replicas", "1");
+            set(MIN_INSYNC_RACKS, "1");
+        }
         configs.iter().for_each(|(name, value)| drop(set(name, value)));
         self.cluster.topics.push(topic);
         name.to_owned()
     }
 
     fn add_ending(&mut self) {
-        if self.has(Mirrors) {
-            return;
-        }
         // A restart of a cluster costs as much as the rest of a short run.
         if self.chance(if self.hosts() == 1 { 70 } else { 20 }) {
             // The second one finds a recovery that exposes records without syncing them.
@@ -374,6 +456,6 @@ impl Generator<'_> {
         // Moves need free space.
         let may_back_up = self.has(FullDisks) && !self.has_any(&[Reassignments, Restores]);
         self.cluster.final_backlog =
-            may_back_up && self.cluster.remote_store == Some(RemoteStore::Shared) && self.rng.bool();
+            may_back_up && self.cluster.remote_store == Some(RemoteStore::Shared) && self.chance(30);
     }
 }

@@ -19,8 +19,7 @@ const POLL_NS: u64 = 50 * MS;
 const PROGRESS_NS: u64 = 10_000 * MS;
 
 impl World {
-    pub(super) fn finish(&mut self) -> Result<(), Violation> {
-        self.end_faults()?;
+    pub(crate) fn finish(&mut self) -> Result<(), Violation> {
         if self.restores.has_lost_records {
             // By now, the markers that ended the lost transactions may be in the remote store, too.
             self.replace_auditors();

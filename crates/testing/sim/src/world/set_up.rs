@@ -21,6 +21,7 @@ use crate::{
     clients::share_consumer,
     history::{CommittedLog, TopicFact},
     host::{Host, true_time},
+    mirrors,
     outcome::{Check, Checked, Violation},
     plan::{FaultKind, MIN_INSYNC_RACKS, RemoteStore, Topic, Workload},
     segments::{Copies, Replica},
@@ -46,7 +47,9 @@ impl World {
             self.let_happen(10 * MS)?;
         }
         self.set_dynamic_configs()?;
-        self.create_topics(&self.plan.topics.clone())?;
+        let (copied, own): (Vec<_>, Vec<_>) = self.plan.topics.iter().cloned().partition(Topic::is_created_by_mirror);
+        self.create_topics(&own)?;
+        copied.iter().for_each(|topic| self.track(topic, Uuid::ZERO));
         self.add_clients();
         self.set_quotas()
     }
@@ -65,15 +68,23 @@ impl World {
             self.hosts.iter_mut().enumerate().for_each(|(i, host)| host.store = Some((store.clone(), i)));
             self.store = Some(store);
         }
-        let is_first_alone = self.hosts.len() == 1 || self.joins;
-        for (i, host) in self.hosts.iter_mut().enumerate() {
-            let voters = if i == 0 && is_first_alone { InitialVoters::Standalone } else { InitialVoters::Elsewhere };
+        for i in 0..self.hosts.len() {
+            let (voters, host) = (self.initial_voters(i), &mut self.hosts[i]);
             let what = Formatter { cluster_id: &self.cluster_id, voters, records: default_records() };
             let (now, mut new_id) = (true_time(self.time_ns).wall, || uuid(rng));
             format(&host.disk, &host.config, &what, false, &mut new_id, now).map_err(|error| error.to_string())?;
             host.start(self.time_ns)?;
         }
         Ok(())
+    }
+
+    /// How a host of a new cluster is formatted.
+    pub(crate) fn initial_voters(&self, host: usize) -> InitialVoters {
+        if host == 0 && (self.joins || !self.is_cluster()) {
+            InitialVoters::Standalone
+        } else {
+            InitialVoters::Elsewhere
+        }
     }
 
     /// Creates topics, and adds them to the history.
@@ -98,8 +109,8 @@ impl World {
         Ok(())
     }
 
-    /// Creates topics without adding them to the history. Returns their IDs.
-    pub(crate) fn send_create_topics(&mut self, topics: Vec<CreatableTopic<'_>>) -> Result<Vec<Uuid>, Violation> {
+    /// Returns their IDs.
+    fn send_create_topics(&mut self, topics: Vec<CreatableTopic<'_>>) -> Result<Vec<Uuid>, Violation> {
         if topics.is_empty() {
             return Ok(Vec::new());
         }
@@ -113,9 +124,12 @@ impl World {
         names.iter().map(id_of).collect()
     }
 
+    /// `id` is zero for a topic that does not exist yet.
     fn track(&mut self, planned: &Topic, id: Uuid) {
+        let is_mirrored = self.is_mirrored && planned.name == mirrors::TOPIC;
         if !planned.is_internal() {
-            self.history.facts.topics.insert(planned.name.clone(), TopicFact::Present(Some(id)));
+            let fact = if planned.is_created_by_mirror() { TopicFact::Mirrored } else { TopicFact::Present(Some(id)) };
+            self.history.facts.topics.insert(planned.name.clone(), fact);
         }
         let is_power_loss = planned.config("milena.durability") == Some("power-loss");
         let index = self.history.add_topic(&planned.name, id, planned.replicas.len(), is_power_loss);
@@ -124,13 +138,15 @@ impl World {
                 && workload.topics().contains(&&*planned.name)
         });
         let topic = &mut self.history.topics[index];
-        topic.is_replicated = planned.replicas.iter().any(|ids| ids.len() > 1);
-        topic.survives_rack_loss =
-            [&planned.configs, &self.plan.dynamic_configs].iter().any(|configs| configs.contains_key(MIN_INSYNC_RACKS));
+        topic.is_replicated =
+            planned.replicas.iter().any(|ids| ids.len() > 1 || ids.is_empty() && self.nodes.len() > 1);
+        topic.allows_unclean_elections = planned.allows_unclean_elections();
+        topic.survives_rack_loss = !topic.allows_unclean_elections
+            && [&planned.configs, &self.plan.dynamic_configs].iter().any(|it| it.contains_key(MIN_INSYNC_RACKS));
         // These checks read through the nodes, which would show them the corruption in a log of the ledger.
         topic.skips_record_checks = planned.ledger || !has_lanes;
         for (partition, ids) in planned.replicas.iter().enumerate().filter(|_| planned.ledger) {
-            self.history.ledger.logs.push(CommittedLog::new(index, partition, planned));
+            self.history.ledger.logs.push(CommittedLog::new(index, partition, planned, is_mirrored));
             let replica = |id: &BrokerId| if ids.contains(&id.0) { Replica::default() } else { Replica::missing() };
             self.replicas.push(Copies { hosts: self.nodes.iter().map(replica).collect(), ..Copies::default() });
         }
@@ -182,7 +198,7 @@ impl World {
     }
 }
 
-pub(crate) fn topic_config(name: &str, value: &str) -> CreatableTopicConfig<'static> {
+fn topic_config(name: &str, value: &str) -> CreatableTopicConfig<'static> {
     CreatableTopicConfig { name: name.to_owned().into(), value: Some(value.to_owned().into()) }
 }
 

@@ -24,7 +24,7 @@ impl World {
         }
     }
 
-    fn add_workload(&mut self, workload: &Workload) {
+    pub(crate) fn add_workload(&mut self, workload: &Workload) {
         let topics = workload.topics().into_iter().map(|name| self.history.topic_named(name).expect("a valid plan"));
         let topics: Vec<_> = topics.collect();
         match *workload {

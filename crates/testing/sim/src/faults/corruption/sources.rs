@@ -14,7 +14,7 @@ impl World {
         let mut sources = others.flat_map(|other| self.provided_by_host(other, log)).collect::<Vec<_>>();
         sources.extend(self.provided_by_store(log));
         let starts = self.lasting_hosts(log).into_iter().map(|host| self.replicas[log].hosts[host].checked_start);
-        let expired = starts.min().filter(|_| committed.retention_ms.is_some()).unwrap_or(0);
+        let expired = starts.min().filter(|_| committed.retention_ms.is_some() || committed.is_mirrored).unwrap_or(0);
         let offsets = offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end.min(committed.end());
         let has_source = |offset: &i64| sources.iter().any(|source| source.contains(offset));
         offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
@@ -22,7 +22,11 @@ impl World {
 
     /// Whether a host may lose its replicas of all logs in the ledger.
     pub(crate) fn may_lose_replicas(&mut self, host: usize) -> bool {
-        (0..self.replicas.len()).all(|log| self.refresh(host, log).is_none() || self.may_lose_replica(host, log))
+        (0..self.replicas.len()).all(|log| {
+            self.topic_of(log).survives_rack_loss
+                || self.refresh(host, log).is_none()
+                || self.may_lose_replica(host, log)
+        })
     }
 
     /// Whether a host may lose its whole replica.

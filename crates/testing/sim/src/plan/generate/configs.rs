@@ -11,13 +11,10 @@ impl Generator<'_> {
 
     pub(super) fn add_configs(&mut self) {
         // The defaults, which most runs would spend waiting for, are 2, 9 and 30 seconds.
-        if self.hosts() > 1 && (self.has_any(&[Mirrors, Racks]) || self.chance(90)) {
+        if self.hosts() > 1 && (self.has_any(&[Mirrors, Racks, UncleanElections]) || self.chance(90)) {
             self.set("broker.heartbeat.interval.ms", &["1000"]);
             self.set("broker.session.timeout.ms", &["3000"]);
             self.set("replica.lag.time.max.ms", &["4000"]);
-        }
-        if self.has(Mirrors) {
-            return self.add_mirror_configs();
         }
         if self.has(Racks) && self.rng.bool() {
             self.cluster.dynamic_configs.insert(MIN_INSYNC_RACKS.to_owned(), self.min_insync_racks.to_string());
@@ -57,6 +54,9 @@ impl Generator<'_> {
                 self.set(&format!("remote.log.{pool}"), &["1", "1", "3"]);
             }
         }
+        if self.has(Mirrors) {
+            self.add_mirror_configs();
+        }
     }
 
     /// These runs need much simulated time, so idle workers wake up rarely.
@@ -66,9 +66,10 @@ impl Generator<'_> {
         self.set("replica.fetch.wait.max.ms", &["1500"]);
         self.set("log.cleaner.backoff.ms", &["2000"]);
         self.set("log.retention.check.interval.ms", &["2000"]);
-        self.set("milena.scrub.bytes.per.second", &["0"]);
+        self.set("remote.log.manager.task.interval.ms", &["2000"]);
+        self.set("milena.scrub.interval.ms", &[if self.has(Corruption) { "8000" } else { "60000" }]);
         self.set("milena.durability", &["power-loss"]);
-        self.set("default.replication.factor", &[&self.hosts().to_string()]);
+        self.set("default.replication.factor", &[&self.hosts().min(3).to_string()]);
         self.set("min.insync.replicas", &[if self.hosts() > 1 { "2" } else { "1" }]);
     }
 }

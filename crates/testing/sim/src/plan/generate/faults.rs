@@ -22,7 +22,7 @@ const CLOCK_OFFSETS_MS: [i64; 4] = [-3_000_000, -700, 0, 3_600_000];
 /// A running node verifies only batches that are older than this.
 const CORRUPTIBLE_AFTER_MS: u64 = 2_500;
 
-const HARMS: [Harm; 16] = {
+const HARMS: [Harm; 17] = {
     use Harm::*;
     [
         Payload,
@@ -35,6 +35,7 @@ const HARMS: [Harm; 16] = {
         BadSectors,
         TruncateSegment,
         DeleteSegment,
+        DeleteSegmentFiles,
         Index,
         Index,
         EpochCheckpoint,
@@ -78,6 +79,7 @@ impl Generator<'_> {
             let most = match source {
                 _ if self.features.is_single_fault => 1,
                 RollingRestarts => 1,
+                UncleanElections => 2,
                 Corruption => 6 * intensity,
                 _ => intensity,
             };
@@ -151,7 +153,7 @@ impl Generator<'_> {
             _ if self.hosts() == 1 => Target::Node(1),
             (0, _) => Target::Controller,
             (1 | 2, Some(partition)) => Target::Leader(partition),
-            (3, Some(partition)) if !self.has(Restores) => Target::Follower(partition),
+            (3, Some(partition)) => Target::Follower(partition),
             _ => Target::Node(self.node_id()),
         }
     }
@@ -183,6 +185,10 @@ impl Generator<'_> {
                 let offset_ms = self.pick(&CLOCK_OFFSETS_MS);
                 self.push_lasting(at_ms, FaultKind::SetClock { offset_ms }, 0);
             }
+            FullDisks if self.chance(30) => {
+                let after_writes = self.up_to(&[4, 20]) - 1;
+                self.push_lasting(at_ms, FaultKind::ExceedQuota { after_writes }, for_ms);
+            }
             FullDisks => {
                 let kind = FaultKind::FillDisk { free_bytes: self.pick(&[0, 1_000, 20_000]) };
                 match self.chance(40) {
@@ -213,6 +219,7 @@ impl Generator<'_> {
                 self.add_backup(at_ms, FaultKind::BackUp, 70);
                 self.add_while_down(at_ms, FaultKind::LoseLogEnds, None);
             }
+            UncleanElections => self.add_unclean_election(at_ms),
             RollingRestarts => _ = self.push(at_ms, FaultKind::RollingRestart, None),
             VoterChanges => self.push_lasting(at_ms, FaultKind::RemoveVoter, 0),
             StoreFaults => self.add_store_fault(at_ms, for_ms),
@@ -229,6 +236,20 @@ impl Generator<'_> {
             },
             other => unreachable!("{other} is not a fault"),
         }
+    }
+
+    /// The follower stops and leaves the ISR. Before it is back, the leader fails for longer than a session.
+    fn add_unclean_election(&mut self, at_ms: u64) {
+        let Some(partition) = self.partition(|_, topic| topic.allows_unclean_elections()) else { return };
+        let lag_ms = self.up_to(&[300, 1_000]);
+        let stop = FaultKind::Crash { how: Death::Stop, after_writes: None };
+        self.push(at_ms.saturating_sub(lag_ms), stop, Some(Target::Follower(partition.clone()))).for_ms = lag_ms;
+        let failure = match self.rng.u8(..4) {
+            0 => FaultKind::Pause,
+            1 => FaultKind::Isolate { from: None, one_way: false },
+            _ => FaultKind::Crash { how: Death::Kill, after_writes: None },
+        };
+        self.push(at_ms, failure, Some(Target::Leader(partition))).for_ms = self.rng.u64(3_000..8_000);
     }
 
     /// Waiting for a healthy cluster takes long, so a plan does it at most once or twice.
@@ -333,7 +354,7 @@ impl Generator<'_> {
         }
         if self.has(Restores) {
             for _ in 0..self.rng.u8(1..=3) {
-                let keeps_first = self.hosts() > 1 && self.chance(70);
+                let keeps_first = self.has_one_controller() && self.chance(70);
                 let at_ms = self.time_ms(self.duration_ms / 4);
                 self.push(at_ms, if keeps_first { FaultKind::ReplaceReplicas } else { FaultKind::Restore }, None);
             }

@@ -1,0 +1,124 @@
+//! Keeps the [ledger](crate::history::Ledger) up to date. The nodes say how much is committed, and their disks what.
+
+use std::ops::Range;
+
+use metadata::topic_name::{REMOTE_LOG_METADATA, SHARE_GROUP_STATE};
+use protocol::{
+    records::RecordBatch,
+    types::{LeaderEpoch, Offset},
+};
+use replica_manager::Partition;
+
+use crate::{history::CommittedLog, segments::Replica, world::World};
+
+impl World {
+    /// Adds what an open replica has committed, trimmed or truncated since the last call.
+    pub(super) fn follow(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        let (committed, epoch) = (&mut self.history.ledger.logs[log], partition.leader_epoch());
+        committed.leader_epochs.insert(self.nodes[host], epoch);
+        let leads = partition.check_leader(LeaderEpoch::NONE).is_ok();
+        if leads && committed.last_leader_epoch < Some(epoch) {
+            committed.last_leader_epoch = Some(epoch);
+            self.follow_election(log, partition);
+        }
+        self.follow_truncation(log, partition);
+        let committed = &self.history.ledger.logs[log];
+        if !committed.may_be_truncated() || leads && committed.last_leader_epoch == Some(epoch) {
+            self.follow_commits(host, log, partition)?;
+        }
+        let committed = &mut self.history.ledger.logs[log];
+        // The leaders of these trim their logs without a request. `mirrors::ledger` checks that of a mirror.
+        if leads && (committed.is_mirrored || [REMOTE_LOG_METADATA, SHARE_GROUP_STATE].contains(&&*committed.name)) {
+            committed.start_at(partition.log_start().0);
+        } else if committed.is_size_limited {
+            // Each replica applies `retention.bytes` to its own segments.
+            committed.start_at(partition.log_start().0.min(committed.end()));
+        }
+        Ok(())
+    }
+
+    /// Takes back what the winner of an unclean election lacks.
+    fn follow_election(&mut self, log: usize, leader: &Partition) {
+        let committed = &self.history.ledger.logs[log];
+        if !committed.allows_unclean_elections {
+            return;
+        }
+        let (epochs, end) = (leader.tiering_view().epochs, leader.log_end().0);
+        let is_lost = |offset: &i64| {
+            let (epoch, known) = (epochs.iter().rfind(|(_, start)| start.0 <= *offset), committed.record(*offset));
+            *offset >= end || epoch.is_some_and(|(epoch, _)| *epoch != known.batch.epoch) && !known.may_be_lost
+        };
+        if let Some(offset) = (0..committed.end()).find(is_lost) {
+            self.truncate(log, offset, "committed records lost in unclean elections");
+        }
+    }
+
+    fn truncate(&mut self, log: usize, offset: i64, what: &'static str) {
+        self.history.ledger.logs[log].truncate(offset);
+        self.replicas[log].truncate(offset);
+        self.note(format_args!("{what}, from offset {offset} on"));
+        self.count(what);
+    }
+
+    /// Takes back what an operator has allowed a mirror to truncate, once its leader has done so.
+    fn follow_truncation(&mut self, log: usize, partition: &Partition) {
+        let (committed, end, config) = (&self.history.ledger.logs[log], partition.log_end(), partition.config());
+        let allowed = config.topic.mirror.as_ref().and_then(|mirror| mirror.truncations.get(&partition.index()));
+        // A leader may not serve yet, as it waits for the remote log metadata.
+        let term = partition.current_state().filter(|term| term.is_leader);
+        let allowed = allowed.filter(|_| term.is_some_and(|term| Some(term.epoch) >= committed.last_leader_epoch));
+        // A batch is truncated as a whole.
+        let allowed = allowed.map(|allowed| allowed.offset.0).filter(|offset| *offset < committed.end());
+        if allowed.is_some_and(|offset| (committed.record(offset).batch.offsets.start..=offset).contains(&end.0)) {
+            self.truncate(log, end.0, "committed records truncated for a mirror");
+        }
+    }
+
+    /// Adds the batches below a replica's high watermark.
+    fn follow_commits(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+        let (high_watermark, replicas) = (partition.high_watermark().0, &self.replicas[log].hosts);
+        loop {
+            let committed = &mut self.history.ledger.logs[log];
+            if committed.end() >= high_watermark {
+                return Ok(());
+            }
+            // If its directory was deleted, a follower has the same batch: an epoch has one leader.
+            let in_same_epoch = |batch: &RecordBatch<'_>| batch.partition_leader_epoch == partition.leader_epoch();
+            let found = next_batch(&replicas[host], committed)
+                .or_else(|| replicas.iter().filter_map(|other| next_batch(other, committed)).find(in_same_epoch));
+            // The broker may have rejected the discard, and then it still has a hole there or has lost more files.
+            let is_gap = || {
+                let mut batches = replicas[host].segments.iter().flat_map(|segment| &segment.batches);
+                batches.any(|batch| batch.offsets.end > committed.end())
+                    && !partition.damage().iter().any(|hole| hole.offsets.contains(&Offset(committed.end())))
+            };
+            if found.as_ref().is_none_or(|batch| batch.record_count == 0) && is_gap() && committed.skip_abandoned() {
+                continue;
+            }
+            let Some(batch) = found.filter(|batch| batch.next_offset().0 <= high_watermark) else { return Ok(()) };
+            committed.commit(&batch)?;
+            let (topic, index) = (committed.topic, committed.partition);
+            if self.history.lanes.iter().any(|lane| lane.topic == topic) {
+                // This finds duplicates, which a replica writes if corruption has made it forget a producer.
+                for record in batch.records(batch.body()).flatten() {
+                    self.history.was_read(topic, index, record.offset.0, record.value.unwrap_or_default());
+                }
+            }
+        }
+    }
+}
+
+/// The batch of a replica that continues a log.
+fn next_batch<'a>(replica: &'a Replica, log: &CommittedLog) -> Option<RecordBatch<'a>> {
+    // Newest first, because the corrupt base offset of an older batch may be the same.
+    let segments = replica.segments.iter().rev();
+    let batches = segments.flat_map(|segment| segment.batches.iter().rev().map(move |batch| (segment, batch)));
+    let is_empty = log.is_mirrored && log.trim_requested == log.end();
+    let is_next = |offsets: &Range<i64>| offsets.start == log.end() || is_empty && offsets.contains(&log.end());
+    if let Some((segment, batch)) = batches.clone().find(|(_, batch)| is_next(&batch.offsets)) {
+        return Some(segment.parse(batch));
+    }
+    // A mirror gets no batches that its source has compacted.
+    let later = batches.take_while(|(_, batch)| log.is_mirrored && log.is_compacted && batch.offsets.start > log.end());
+    later.map(|(segment, batch)| segment.parse(batch)).filter(|batch| !log.has_batch(batch.crc)).last()
+}
