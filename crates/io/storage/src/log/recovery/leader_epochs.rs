@@ -25,6 +25,8 @@ use crate::{
 /// How the files in a partition's directory disagree with the manifest. They may come from a backup.
 #[derive(Debug, Default)]
 pub(in crate::log) struct EpochConflict {
+    /// Whether the log has taken the epochs of the manifest, which end at the recovery point.
+    uses_manifest: bool,
     /// The offset from which the batches may have other epochs than the log, and what verifies them.
     unverified: Option<(Offset, EpochCheck)>,
     /// Whether the list is from before a truncation, so that the files may have records that the log has removed.
@@ -86,7 +88,18 @@ impl Log {
         let differs_from = epochs.first_difference(claimed, synced);
         self.set_epochs(epochs, trust);
         let unverified = differs_from.map(|from| (from, self.epoch_check(&(from..input.recovery_point))));
-        EpochConflict { unverified, is_divergent, unknown_epoch_at }
+        EpochConflict { uses_manifest: true, unverified, is_divergent, unknown_epoch_at }
+    }
+
+    /// Forgets the epochs below the first segment if some of them may be missing. That is so if records were moved to
+    /// remote storage before the recovery point had passed them. Remote segments that disagree with the log's epochs
+    /// are never read, whereas any will do for an offset whose epoch is unknown.
+    pub(super) fn forget_incomplete_epochs(&mut self, conflict: &EpochConflict, input: &OpenInput) {
+        let first = self.segments[0].base;
+        if conflict.uses_manifest && input.recovery_point < first && self.epochs.truncate_start(first) {
+            protocol::mark!("recovery.forgets-remote-epochs");
+            self.sync.epochs_changed = true;
+        }
     }
 
     fn set_epochs(&mut self, epochs: LeaderEpochs, trust: EpochTrust) {
