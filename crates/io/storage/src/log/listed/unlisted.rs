@@ -55,7 +55,9 @@ impl Log {
         if offsets.start.max(self.start) >= offsets.end {
             return Ok(());
         }
-        if input.is_replicated || self.future.is_some() || segment.size == 0 {
+        // A log that is not compacted has few gaps if any, so an operator can discard them again.
+        let is_suspect = input.expects_list && !self.config.compact;
+        if input.is_replicated || self.future.is_some() || segment.size == 0 || is_suspect {
             let hole = Hole { positions: segment.size..segment.size, offsets, flaw: Flaw::Missing };
             segment.add_hole(&self.shared, &self.dir, hole);
         } else {
