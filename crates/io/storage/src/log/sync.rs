@@ -355,8 +355,8 @@ fn lasting_sync(error: DiskError) -> DiskError {
 pub struct StoppedLog {
     pub(crate) partition: TopicPartition,
     pub(crate) start: Offset,
-    /// Whether the start is not the base offset of the first segment, so that it has to be saved.
-    pub(crate) start_inside: bool,
+    /// Whether the first segment does not show the start. That of a tiered log never does, unless it is zero.
+    pub(crate) must_save_start: bool,
     pub(crate) end: Offset,
     /// What the manifest has to record once the new segment list is on disk.
     pub(crate) list_bounds: Option<ListBounds>,
@@ -667,7 +667,11 @@ impl Log {
         let mut stopped = StoppedLog {
             partition: self.partition.clone(),
             start: self.start,
-            start_inside: self.segments.first().map_or(self.start > Offset::ZERO, |first| self.start != first.base),
+            must_save_start: match self.segments.first() {
+                Some(first) if self.start != first.base => true,
+                Some(_) if self.config.tiers.is_none() => false,
+                _ => self.start > Offset::ZERO,
+            },
             end: self.end,
             list_bounds: None,
             unsynced: Vec::new(),

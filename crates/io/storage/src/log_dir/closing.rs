@@ -68,7 +68,7 @@ impl LogDir {
         self.shared.journal.close(&self.shared)?;
         for log in stopped {
             self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &log.partition, Some(log.end));
-            self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.start_inside.then_some(log.start));
+            self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.must_save_start.then_some(log.start));
             if log.list_bounds.is_some() {
                 self.shared.books.lock().manifest.set_list_bounds(&log.partition, log.list_bounds);
             }
