@@ -45,7 +45,7 @@ use corruption::Corruption;
 /// A partition, by the id of its topic.
 pub type PartitionKey = (Uuid, i32);
 
-/// Leader epochs, and where each begins.
+/// Leader epochs, and where each begins. They are unknown before the first, and from a [`LeaderEpoch::NONE`] on.
 pub type Epochs<'a> = &'a [(LeaderEpoch, Offset)];
 
 /// The partition of `__remote_log_metadata` that has the records about a partition.
@@ -110,7 +110,7 @@ pub struct Copy {
 
 fn epoch_at(epochs: Epochs<'_>, offset: Offset) -> Option<LeaderEpoch> {
     let after = epochs.partition_point(|(_, start)| *start <= offset);
-    after.checked_sub(1).map(|last| epochs[last].0)
+    after.checked_sub(1).map(|last| epochs[last].0).filter(|epoch| *epoch != LeaderEpoch::NONE)
 }
 
 impl Copy {

@@ -242,7 +242,6 @@ impl Log {
         if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
         }
-        self.forget_incomplete_epochs(&expected.conflict, input);
         if !input.clean {
             self.restore_earlier_epochs()?;
         }

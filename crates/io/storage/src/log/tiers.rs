@@ -13,7 +13,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use protocol::types::{Offset, OffsetRange, ProducerId, Timestamp};
+use protocol::types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp};
 
 use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX, snapshots};
 use crate::{
@@ -243,6 +243,19 @@ impl Log {
             self.sync.epochs_changed |= self.epochs.truncate_start(start);
             self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(start));
         }
+    }
+
+    /// Where each leader epoch begins. [`LeaderEpoch::NONE`] stands for remote records whose epochs the log has lost.
+    #[must_use]
+    pub fn known_epochs(&self) -> Vec<(LeaderEpoch, Offset)> {
+        let mut known: Vec<_> = self.epochs.entries().iter().map(|entry| (entry.epoch, entry.start)).collect();
+        let unknown = self.epoch_trust.unrecorded.map(|(start, end)| start..end.min(self.local_start()));
+        if let Some(unknown) = unknown.filter(|unknown| !unknown.is_empty()) {
+            let [from, to] = [unknown.start, unknown.end.plus(1)].map(|at| known.partition_point(|it| it.1 < at));
+            let next = self.epochs.epoch_of(unknown.end).map(|epoch| (epoch, unknown.end));
+            known.splice(from..to, [(LeaderEpoch::NONE, unknown.start)].into_iter().chain(next));
+        }
+        known
     }
 
     /// Moves the start below the first segment.

@@ -65,7 +65,7 @@ pub enum Corruption {
 impl Reference<'_> {
     pub(crate) fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.epochs.partition_point(|(_, start)| *start <= offset);
-        after.checked_sub(1).map(|last| self.epochs[last].0)
+        after.checked_sub(1).map(|last| self.epochs[last].0).filter(|epoch| *epoch != LeaderEpoch::NONE)
     }
 
     /// Whether one of the batches around a `gap` in the remote segment belongs into it. Other local records there

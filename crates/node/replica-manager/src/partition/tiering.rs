@@ -10,7 +10,7 @@ use protocol::{
 };
 use replication::remote_log::{PartitionKey, Retention, Segment};
 use server_common::LockTimeout;
-use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
+use storage::{Obstacle, SealedSegment, txn_index::AbortedTxn};
 
 use super::{AppendError, OpenPartition, Partition, PartitionConfig, PartitionEffects, ReadError, Role};
 use crate::log_manager::log_dirs::DataDir;
@@ -38,10 +38,6 @@ pub struct LogView {
     pub found: Offset,
     /// See [`Log::rewritten`].
     rewritten: u64,
-}
-
-fn epochs(log: &Log) -> Vec<(LeaderEpoch, Offset)> {
-    log.epochs().entries().iter().map(|entry| (entry.epoch, entry.start)).collect()
 }
 
 impl OpenPartition {
@@ -84,7 +80,7 @@ impl OpenPartition {
         let was_tiered = std::mem::replace(&mut self.remote, config.remote.clone()).is_some();
         if let Some(remote) = config.remote.as_ref().filter(|_| !was_tiered && !config.topic.delete_on_disable) {
             // Metadata from an old backup did not know that the topic was tiered. Its copies are still its history.
-            self.log.begin_below(remote.contiguous_start(self.key(), &epochs(&self.log), self.log.start()));
+            self.log.begin_below(remote.contiguous_start(self.key(), &self.log.known_epochs(), self.log.start()));
         }
     }
 }
@@ -150,7 +146,7 @@ impl Partition {
         let log = &self.lock_log().log;
         let on_disk = log.local_start()..log.end();
         let (copied, found) = (log.copied().max(on_disk.start), log.found().max(on_disk.start));
-        LogView { epochs: epochs(log), start: log.start(), on_disk, copied, found, rewritten: log.rewritten() }
+        LogView { epochs: log.known_epochs(), start: log.start(), on_disk, copied, found, rewritten: log.rewritten() }
     }
 
     /// Notes how far the copies reach, unless the log was truncated since `view`.
@@ -221,7 +217,7 @@ impl Partition {
         RetentionView {
             start: inner.log.start(),
             high_watermark: inner.role.high_watermark(),
-            epochs: epochs(&inner.log),
+            epochs: inner.log.known_epochs(),
             segments: segments.map(|of| Segment { offsets: of.offsets, size: of.size, newest: of.newest }).collect(),
             retention,
         }

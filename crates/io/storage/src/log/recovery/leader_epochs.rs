@@ -25,8 +25,6 @@ use crate::{
 /// How the files in a partition's directory disagree with the manifest. They may come from a backup.
 #[derive(Debug, Default)]
 pub(in crate::log) struct EpochConflict {
-    /// Whether the log has taken the epochs of the manifest, which end at the recovery point.
-    uses_manifest: bool,
     /// The offset from which the batches may have other epochs than the log, and what verifies them.
     unverified: Option<(Offset, EpochCheck)>,
     /// Whether the list is from before a truncation, so that the files may have records that the log has removed.
@@ -73,7 +71,7 @@ impl Log {
             self.set_epochs(list.epochs.clone(), list.epoch_trust);
             return EpochConflict::default();
         }
-        let Some(EpochHistory { epochs, trust }) = history else {
+        let Some(EpochHistory { epochs, mut trust }) = history else {
             if input.lineage.is_some() && !input.clean {
                 // Recovery reads every batch above the recovery point.
                 self.epoch_trust = EpochTrust::starting_at(input.recovery_point);
@@ -86,20 +84,15 @@ impl Log {
         let unknown_epoch_at = claimed.within(synced.clone()).find(is_removed).map(|entry| entry.start);
         let is_divergent = predates_truncation || list.is_some() && unknown_epoch_at.is_some();
         let differs_from = epochs.first_difference(claimed, synced);
+        // Records may have moved to remote storage before the manifest had their epochs, and no batch is left to tell.
+        let saved_to = epochs.entries().last().map_or(Offset::ZERO, |last| last.start).max(input.recovery_point);
+        if self.config.tiers.is_some() && saved_to < first {
+            protocol::mark!("recovery.doubts-remote-epochs");
+            trust.doubt(saved_to..first);
+        }
         self.set_epochs(epochs, trust);
         let unverified = differs_from.map(|from| (from, self.epoch_check(&(from..input.recovery_point))));
-        EpochConflict { uses_manifest: true, unverified, is_divergent, unknown_epoch_at }
-    }
-
-    /// Forgets the epochs below the first segment if some of them may be missing. That is so if records were moved to
-    /// remote storage before the recovery point had passed them. Remote segments that disagree with the log's epochs
-    /// are never read, whereas any will do for an offset whose epoch is unknown.
-    pub(super) fn forget_incomplete_epochs(&mut self, conflict: &EpochConflict, input: &OpenInput) {
-        let first = self.segments[0].base;
-        if conflict.uses_manifest && input.recovery_point < first && self.epochs.truncate_start(first) {
-            protocol::mark!("recovery.forgets-remote-epochs");
-            self.sync.epochs_changed = true;
-        }
+        EpochConflict { unverified, is_divergent, unknown_epoch_at }
     }
 
     fn set_epochs(&mut self, epochs: LeaderEpochs, trust: EpochTrust) {
