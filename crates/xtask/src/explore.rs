@@ -4,6 +4,7 @@
 //! here: seeds of the simulator, inputs of the fuzzer, and samples of Apache Kafka's tests. All of it runs at the
 //! lowest priority, so that it takes only the time that other work leaves.
 
+mod bug_switches;
 mod coverage;
 mod failures;
 mod fuzz;
@@ -34,6 +35,9 @@ pub(crate) struct Options {
     /// Run only these parts, separated by commas [default: all; without --minutes, only sim]
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PART")]
     only: Vec<Part>,
+    /// Instead of looking for new bugs, report how many seeds the simulator needs to detect each bug switch
+    #[arg(long, requires = "seeds", conflicts_with_all = ["minutes", "only"])]
+    bug_switches: bool,
     #[command(flatten)]
     simulator: simulator::Options,
 }
@@ -56,6 +60,9 @@ impl Part {
 }
 
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
+    if options.bug_switches {
+        return bug_switches::report(&options.simulator).map(|()| ExitCode::SUCCESS);
+    }
     let is_wanted = |part: &&Part| match options.only[..] {
         [] => options.minutes.is_some() || **part == Part::Sim,
         _ => options.only.contains(part),

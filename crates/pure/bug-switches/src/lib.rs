@@ -150,7 +150,7 @@ pub const fn on(_name: &'static str) -> bool {
 }
 
 #[cfg(feature = "bugs")]
-pub use switch::{are_noticed, on, run, set};
+pub use switch::{are_noticed, on, run, set, was_reached};
 
 #[cfg(feature = "bugs")]
 mod switch {
@@ -161,13 +161,24 @@ mod switch {
 
     thread_local! {
         static ON: Cell<Option<&'static str>> = const { Cell::new(None) };
+        static WAS_REACHED: Cell<bool> = const { Cell::new(false) };
     }
 
     /// Whether this thread has the bug.
     #[inline]
     #[must_use]
     pub fn on(name: &'static str) -> bool {
-        ON.get().is_some_and(|on| on == name)
+        let is_on = ON.get().is_some_and(|on| on == name);
+        if is_on {
+            WAS_REACHED.set(true);
+        }
+        is_on
+    }
+
+    /// Whether this thread has run into a bug that was turned on.
+    #[must_use]
+    pub fn was_reached() -> bool {
+        WAS_REACHED.get()
     }
 
     /// Turns on this bug for the thread, instead of any other; `None` turns all off.

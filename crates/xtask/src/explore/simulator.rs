@@ -5,7 +5,7 @@
 use std::fs;
 use std::num::NonZero;
 use std::path::PathBuf;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
@@ -31,7 +31,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) struct Options {
     /// End the simulator's part after so many seeds
     #[arg(long, value_name = "N")]
-    seeds: Option<u64>,
+    pub(super) seeds: Option<u64>,
     /// Features that every plan has, separated by commas; `sim --help` lists them
     #[arg(long, alias = "modes", value_name = "FEATURES")]
     with: Option<String>,
@@ -40,7 +40,7 @@ pub(super) struct Options {
     without: Option<String>,
     /// The simulator's first seed [default: a random one]
     #[arg(long, value_name = "SEED")]
-    from: Option<u64>,
+    pub(super) from: Option<u64>,
     /// How many seeds run at the same time [default: one on each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZero<usize>>,
@@ -50,7 +50,7 @@ pub(super) struct Options {
 }
 
 /// The simulator with its constraints.
-struct Simulator {
+pub(super) struct Simulator {
     binary: PathBuf,
     constraints: Vec<String>,
     /// Where the shrunk plans go.
@@ -110,7 +110,7 @@ pub(super) fn run(options: &Options, time: Option<Duration>, failures: &mut Fail
 }
 
 impl Simulator {
-    fn new(options: &Options) -> Result<Self> {
+    pub(super) fn new(options: &Options) -> Result<Self> {
         let binary = match &options.sim {
             Some(binary) => binary.canonicalize().with_context(|| format!("{} is missing", binary.display()))?,
             None => build_release("milena-sim", "sim")?,
@@ -124,6 +124,12 @@ impl Simulator {
         let results = target_directory()?.join("explore");
         fs::create_dir_all(&results)?;
         Ok(Self { binary, constraints, results })
+    }
+
+    pub(super) fn command(&self) -> Command {
+        let mut sim = niced(&self.binary);
+        sim.args(&self.constraints);
+        sim
     }
 
     fn plan_of(&self, seed: u64) -> PathBuf {
