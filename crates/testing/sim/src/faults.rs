@@ -175,6 +175,7 @@ impl World {
     /// Ends every fault that still lasts.
     pub(crate) fn end_faults(&mut self) -> Result<(), Violation> {
         self.note(format_args!("the faults end"));
+        self.count_many("faults whose marks were not reached", self.agenda.armed.len() as u64);
         (self.is_ending, self.work, self.outage) = (true, Operators::default(), Outage::default());
         self.finish_balancing();
         self.mend_store();

@@ -105,6 +105,8 @@ pub(crate) struct History {
     violation: Option<Violation>,
     /// Whether there are several nodes. Then leaders change, and nodes learn about changes at different times.
     pub(crate) is_cluster: bool,
+    /// Whether a mirror creates a topic at some time, and its leaders serve nobody while they truncate.
+    pub(crate) has_mirror: bool,
     /// Topics are tiered: a log without records waits until the remote log metadata are read.
     pub(crate) has_tiers: bool,
     /// Whether a log directory has failed since the node's start, or is about to. Its partitions are unavailable.
@@ -203,7 +205,8 @@ impl History {
                     || self.the_store_failed
                     || self.files_are_scarce
             }
-            ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers => true,
+            ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers || self.has_mirror => true,
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if self.has_mirror => true,
             // As in Apache Kafka, a coordinator that cannot write says that it is none.
             ErrorCode::NOT_COORDINATOR if self.a_reserve_ran_out => true,
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => {

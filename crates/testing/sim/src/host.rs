@@ -222,6 +222,11 @@ impl Host {
         BrokerId(self.config.node_id)
     }
 
+    /// The voters that its metadata log names.
+    pub(crate) fn known_voters(&self) -> Vec<(BrokerId, Uuid)> {
+        self.node.as_ref().map_or_else(|| self.voters.clone(), |node| node.quorum.voters())
+    }
+
     /// Whether its node's controller is active.
     pub(crate) fn decides(&self) -> bool {
         self.node.as_ref().is_some_and(|node| node.quorum.status().is_active)

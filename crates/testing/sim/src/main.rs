@@ -5,6 +5,7 @@ use std::{fs, ops::Range, path::PathBuf};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use milena_sim::{Constraints, Feature, NODES_MAX, Plan, Summary, Violation, replay, run};
+use protocol::bugs;
 
 /// A run allocates for every event, and glibc's allocator would take a tenth of its time.
 #[global_allocator]
@@ -22,7 +23,7 @@ const USUAL_STEPS: u64 = 3000;
 )]
 struct Args {
     /// Run this seed. With --plan, it replaces the plan's schedule
-    #[arg(long, conflicts_with = "seeds")]
+    #[arg(long, conflicts_with = "seeds", value_parser = clap::value_parser!(u64).range(..u64::MAX))]
     seed: Option<u64>,
     /// Run a range of seeds or schedules, such as 0..1000 [default without --plan: 0..100]
     #[arg(long, value_parser = parse_seeds)]
@@ -158,7 +159,9 @@ impl Choices {
 
 fn parse_seeds(text: &str) -> Result<Range<u64>> {
     let (from, to) = text.split_once("..").context("expected a range such as 0..1000")?;
-    Ok(from.parse()?..to.parse()?)
+    let seeds = from.parse()?..to.parse()?;
+    ensure!(!seeds.is_empty(), "the range is empty");
+    Ok(seeds)
 }
 
 fn main() -> Result<()> {
@@ -167,11 +170,11 @@ fn main() -> Result<()> {
         let level = tracing::Level::DEBUG;
         tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false).with_max_level(level).init();
     }
-    protocol::bugs::set(args.bug.clone().map(|bug| &*bug.leak()));
+    bugs::set(args.bug.clone().map(|bug| &*bug.leak()));
     let read = |file: &PathBuf| -> Result<Plan> { Ok(fs::read_to_string(file)?.parse()?) };
     let written = args.plan.as_ref().map(|file| read(file).with_context(|| file.display().to_string())).transpose()?;
     let only_seed = args.seed.or(written.as_ref().filter(|_| args.seeds.is_none()).map(|plan| plan.schedule.into()));
-    let seeds = only_seed.map(|seed| seed..seed.saturating_add(1)).or(args.seeds.clone()).unwrap_or(0..100);
+    let seeds = only_seed.map(|seed| seed..seed + 1).or(args.seeds.clone()).unwrap_or(0..100);
 
     let (mut total, mut passed, mut failed) = (Summary::default(), 0, Vec::new());
     for (count, seed) in (1u64..).zip(seeds) {
@@ -213,6 +216,7 @@ fn main() -> Result<()> {
         println!("{passed} passed, {} failed; digest {:016x}", failed.len(), total.digest);
     }
     ensure!(failed.is_empty(), "these seeds fail: {failed:?}; to replay one, use --seed and --verbose");
+    ensure!(args.bug.is_none() || bugs::was_reached(), "no run has reached this bug switch; is its name right?");
     Ok(())
 }
 

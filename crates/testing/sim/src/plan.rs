@@ -3,20 +3,20 @@
 //! Faults have simulated times, and name their targets by role, so a plan keeps its meaning when the node changes.
 //! Races still drift, which is why [`Plan::schedule`] is a number to vary.
 
-use std::{collections::BTreeMap, str::FromStr};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
-use crate::mirrors;
 
 mod fault;
 mod features;
 mod generate;
 mod shrink;
 mod text;
+mod validate;
 
 pub(crate) use fault::{Death, Fault, FaultKind, Harm, PartitionName, RESTART, StoreFault, Target};
 pub use features::{ConstraintError, Constraints, Feature};
+pub use validate::PlanError;
 
 pub(crate) const MIN_INSYNC_RACKS: &str = "milena.min.insync.racks";
 
@@ -161,31 +161,8 @@ pub(crate) struct Mirror {
     pub(crate) cluster: Cluster,
 }
 
-/// Why a text is not a plan.
-#[derive(Debug, thiserror::Error)]
-pub enum PlanError {
-    #[error(transparent)]
-    Syntax(#[from] toml::de::Error),
-    #[error("a cluster needs between 1 and {NODES_MAX} nodes")]
-    NodeCount,
-    #[error("the plan has no {0}")]
-    Missing(String),
-    #[error("{0} needs `ledger = true`")]
-    NotInLedger(String),
-}
-
 /// The most nodes in a cluster.
 pub const NODES_MAX: u8 = 9;
-
-impl FromStr for Plan {
-    type Err = PlanError;
-
-    fn from_str(text: &str) -> Result<Self, PlanError> {
-        let plan: Self = toml::from_str(text)?;
-        plan.validate()?;
-        Ok(plan)
-    }
-}
 
 impl Plan {
     #[must_use]
@@ -210,18 +187,6 @@ impl Plan {
         kinds.dedup();
         kinds
     }
-
-    /// Checks that everything the plan refers to is part of it.
-    fn validate(&self) -> Result<(), PlanError> {
-        let has_topic = |cluster: &Cluster| {
-            cluster.topic(mirrors::TOPIC).is_some_and(|topic| topic.replicas.len() == mirrors::PARTITIONS)
-        };
-        if self.mirror.is_some() && !self.clusters().all(has_topic) {
-            let (name, partitions) = (mirrors::TOPIC, mirrors::PARTITIONS);
-            return Err(PlanError::Missing(format!("topic {name} with {partitions} partitions in both clusters")));
-        }
-        self.clusters().try_for_each(Cluster::validate)
-    }
 }
 
 impl Cluster {
@@ -237,53 +202,6 @@ impl Cluster {
 
     pub(crate) fn has_fault(&self, is_wanted: impl Fn(&FaultKind) -> bool) -> bool {
         self.faults.iter().any(|fault| is_wanted(&fault.kind))
-    }
-
-    fn validate(&self) -> Result<(), PlanError> {
-        if !(1..=usize::from(NODES_MAX)).contains(&self.nodes.len()) {
-            return Err(PlanError::NodeCount);
-        }
-        let topic = |name: &str| self.topic(name).ok_or_else(|| PlanError::Missing(format!("topic {name}")));
-        let in_ledger = |name: &str| topic(name)?.ledger.then_some(()).ok_or(PlanError::NotInLedger(name.to_owned()));
-        let require = |exists: bool, what: String| exists.then_some(()).ok_or(PlanError::Missing(what));
-        let node = |id: i32| require((1..=self.nodes.len() as i32).contains(&id), format!("node {id}"));
-        let partition = |name: &PartitionName| {
-            require(name.index < topic(&name.topic)?.replicas.len(), format!("partition {name}"))
-        };
-        self.topics.iter().flat_map(|topic| topic.replicas.iter().flatten()).try_for_each(|id| node(*id))?;
-        for workload in &self.workloads {
-            workload.topics().into_iter().try_for_each(|name| topic(name).map(drop))?;
-            match workload {
-                Workload::Update { .. } | Workload::Share { .. } | Workload::Maintain { .. } => {
-                    workload.topics().into_iter().try_for_each(in_ledger)?;
-                }
-                Workload::Administer { topics, .. } => require(!topics.is_empty(), "topic to administer".into())?,
-                _ => {}
-            }
-            if matches!(workload, Workload::Verify { .. } | Workload::Maintain { .. }) {
-                require(self.topics.iter().any(|topic| topic.ledger), "topic in the ledger".into())?;
-            }
-        }
-        for fault in &self.faults {
-            match &fault.host {
-                Some(Target::Node(id)) => node(*id)?,
-                Some(Target::Leader(name) | Target::Follower(name)) => partition(name)?,
-                _ => {}
-            }
-            match &fault.kind {
-                FaultKind::Corrupt { partition: name, .. }
-                | FaultKind::BackUpReplica { partition: name }
-                | FaultKind::DestroyBatch { partition: name, .. } => {
-                    partition(name).and_then(|()| in_ledger(&name.topic))?;
-                }
-                FaultKind::Isolate { from: Some(id), .. } => node(*id)?,
-                FaultKind::Store { .. } | FaultKind::Restore | FaultKind::ReplaceReplicas => {
-                    require(self.remote_store == Some(RemoteStore::Shared), "shared remote store".into())?;
-                }
-                _ => {}
-            }
-        }
-        Ok(())
     }
 }
 

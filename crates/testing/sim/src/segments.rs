@@ -48,6 +48,8 @@ pub(crate) struct Replica {
     pub(crate) holes: Vec<Range<i64>>,
     /// The highest log start offset that was checked.
     pub(crate) checked_start: i64,
+    /// How much was committed when it was last seen in sync.
+    pub(crate) in_sync_to: i64,
     /// Whether any of its files was ever corrupted.
     pub(crate) was_corrupted: bool,
     /// Whether its directory was deleted or restored, and it has not been seen complete since.
@@ -316,6 +318,7 @@ impl Copies {
         for replica in self.hosts.iter_mut().chain([&mut self.store]) {
             let batches = replica.segments.iter_mut().chain(&mut replica.replacements).flat_map(|it| &mut it.batches);
             batches.filter(|batch| batch.offsets.end > offset).for_each(|batch| batch.state = State::Uncommitted);
+            replica.in_sync_to = replica.in_sync_to.min(offset);
         }
         self.uploaded = self.uploaded.min(offset);
     }

@@ -3,6 +3,7 @@
 use metadata::config::{
     ServerConfig,
     properties::Properties,
+    server::About,
     value::{Address, Voter},
 };
 
@@ -73,7 +74,11 @@ pub(crate) fn node_config(host: usize, plan: &Cluster) -> Result<ServerConfig, S
     }
     plan.configs.iter().for_each(|(name, value)| set(name, value));
 
-    let mut config = ServerConfig::from_properties(&file).0.map_err(|errors| format!("invalid configs: {errors:?}"))?;
+    let (config, notices) = ServerConfig::from_properties(&file);
+    if let Some(unknown) = notices.iter().find(|notice| matches!(notice.about, About::Unknown { .. })) {
+        return Err(format!("unknown config {}", unknown.name));
+    }
+    let mut config = config.map_err(|errors| format!("invalid configs: {errors:?}"))?;
     // Producers run out of epochs after three transactions, and nodes out of producer IDs.
     (config.producer_epoch_max, config.producer_ids_per_block) = (4, 3);
     if is_cluster {

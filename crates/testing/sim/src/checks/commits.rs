@@ -18,8 +18,10 @@ impl World {
         committed.leader_epochs.insert(self.nodes[host], epoch);
         let leads = partition.check_leader(LeaderEpoch::NONE).is_ok();
         if leads && committed.last_leader_epoch < Some(epoch) {
-            committed.last_leader_epoch = Some(epoch);
-            self.follow_election(log, partition);
+            (committed.last_leader_epoch, committed.last_leader) = (Some(epoch), host);
+            self.follow_election(host, log, partition)?;
+        } else if leads && committed.last_leader_epoch == Some(epoch) && committed.last_leader != host {
+            return Err(format!("host {} also leads in epoch {epoch}", committed.last_leader));
         }
         self.follow_truncation(log, partition);
         let committed = &self.history.ledger.logs[log];
@@ -38,19 +40,22 @@ impl World {
     }
 
     /// Takes back what the winner of an unclean election lacks.
-    fn follow_election(&mut self, log: usize, leader: &Partition) {
-        let committed = &self.history.ledger.logs[log];
+    fn follow_election(&mut self, host: usize, log: usize, leader: &Partition) -> Result<(), String> {
+        let (committed, replica) = (&self.history.ledger.logs[log], &self.replicas[log].hosts[host]);
         if !committed.allows_unclean_elections {
-            return;
+            return Ok(());
         }
         let (epochs, end) = (leader.tiering_view().epochs, leader.log_end().0);
         let is_lost = |offset: &i64| {
             let (epoch, known) = (epochs.iter().rfind(|(_, start)| start.0 <= *offset), committed.record(*offset));
             *offset >= end || epoch.is_some_and(|(epoch, _)| *epoch != known.batch.epoch) && !known.may_be_lost
         };
-        if let Some(offset) = (0..committed.end()).find(is_lost) {
-            self.truncate(log, offset, "committed records lost in unclean elections");
+        let Some(offset) = (0..committed.end()).find(is_lost) else { return Ok(()) };
+        if offset < replica.in_sync_to && !replica.was_corrupted && !replica.has_lost_end {
+            return Err(format!("it leads without offset {offset}, which it had in sync"));
         }
+        self.truncate(log, offset, "committed records lost in unclean elections");
+        Ok(())
     }
 
     fn truncate(&mut self, log: usize, offset: i64, what: &'static str) {
@@ -62,15 +67,13 @@ impl World {
 
     /// Takes back what an operator has allowed a mirror to truncate, once its leader has done so.
     fn follow_truncation(&mut self, log: usize, partition: &Partition) {
-        let (committed, end, config) = (&self.history.ledger.logs[log], partition.log_end(), partition.config());
-        let allowed = config.topic.mirror.as_ref().and_then(|mirror| mirror.truncations.get(&partition.index()));
-        // A leader may not serve yet, as it waits for the remote log metadata.
-        let term = partition.current_state().filter(|term| term.is_leader);
-        let allowed = allowed.filter(|_| term.is_some_and(|term| Some(term.epoch) >= committed.last_leader_epoch));
-        // A batch is truncated as a whole.
-        let allowed = allowed.map(|allowed| allowed.offset.0).filter(|offset| *offset < committed.end());
-        if allowed.is_some_and(|offset| (committed.record(offset).batch.offsets.start..=offset).contains(&end.0)) {
-            self.truncate(log, end.0, "committed records truncated for a mirror");
+        let (committed, end) = (&self.history.ledger.logs[log], partition.log_end().0);
+        let Some(allowed) = allowed_truncation(partition).filter(|offset| *offset < committed.end()) else { return };
+        // It may not serve yet, as it waits for the remote log metadata.
+        let leads = partition.is_leader() && Some(partition.leader_epoch()) >= committed.last_leader_epoch;
+        let batch_start = committed.record(allowed).batch.offsets.start;
+        if leads && (batch_start..=allowed).contains(&end) {
+            self.truncate(log, end, "committed records truncated for a mirror");
         }
     }
 
@@ -108,17 +111,24 @@ impl World {
     }
 }
 
+fn allowed_truncation(partition: &Partition) -> Option<i64> {
+    Some(partition.config().topic.mirror.as_ref()?.truncations.get(&partition.index())?.offset.0)
+}
+
 /// The batch of a replica that continues a log.
 fn next_batch<'a>(replica: &'a Replica, log: &CommittedLog) -> Option<RecordBatch<'a>> {
     // Newest first, because the corrupt base offset of an older batch may be the same.
     let segments = replica.segments.iter().rev();
     let batches = segments.flat_map(|segment| segment.batches.iter().rev().map(move |batch| (segment, batch)));
-    let is_empty = log.is_mirrored && log.trim_requested == log.end();
-    let is_next = |offsets: &Range<i64>| offsets.start == log.end() || is_empty && offsets.contains(&log.end());
-    if let Some((segment, batch)) = batches.clone().find(|(_, batch)| is_next(&batch.offsets)) {
+    let end = log.end();
+    if let Some((segment, batch)) = batches.clone().find(|(_, batch)| batch.offsets.start == end) {
         return Some(segment.parse(batch));
     }
-    // A mirror gets no batches that its source has compacted.
-    let later = batches.take_while(|(_, batch)| log.is_mirrored && log.is_compacted && batch.offsets.start > log.end());
-    later.map(|(segment, batch)| segment.parse(batch)).filter(|batch| !log.has_batch(batch.crc)).last()
+    // The source of a mirror may start inside a batch, or have compacted the next ones.
+    let may_follow = |offsets: &Range<i64>| match offsets.start < end {
+        true => log.trim_requested == end && end < offsets.end,
+        false => log.is_compacted,
+    };
+    let candidates = batches.take_while(|(_, batch)| log.is_mirrored && may_follow(&batch.offsets));
+    candidates.map(|(segment, batch)| segment.parse(batch)).filter(|batch| !log.has_batch(batch.crc)).last()
 }

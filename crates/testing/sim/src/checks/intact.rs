@@ -18,7 +18,7 @@ use replica_manager::Partition;
 use super::partitions::is_skipping;
 use crate::{
     history::{Hole, Topic},
-    host::{Look, host_of},
+    host::{Host, Look, host_of},
     segments::overlap,
     settings::ARCHIVE,
     store::COPIES,
@@ -125,13 +125,10 @@ impl World {
         copies.compare(committed);
         let mut is_present = vec![false; committed.end() as usize];
         copies.hosts.iter().chain([&copies.store]).for_each(|replica| replica.mark_records(&mut is_present));
-        // After a power cut, a batch may be only in the journal, until the node is up again.
+        // After a power cut, a batch may be only in the journal, until its log directory is open again.
         let is_in_journal = |offset: i64| {
-            let mut stopped = self
-                .hosts
-                .iter()
-                .zip(&copies.hosts)
-                .filter(|(host, _)| host.node.as_ref().is_none_or(|node| !node.is_up()));
+            let may_replay = |host: &Host| host.a_disk_failed || host.node.as_ref().is_none_or(|node| !node.is_up());
+            let mut stopped = self.hosts.iter().zip(&copies.hosts).filter(|(host, _)| may_replay(host));
             stopped.any(|(host, replica)| replica.saved_recovery_point(&host.disk, committed) <= offset)
         };
         let is_gone =
@@ -168,21 +165,21 @@ impl World {
         self.note_holes(host, log, partition)
     }
 
-    fn check_end(&self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
+    fn check_end(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
         let (committed, one) = (&self.history.ledger.logs[log], &self.hosts[host]);
         let is_up = one.node.as_ref().is_some_and(|node| node.is_up()) && one.is_dead().is_none();
         // The ledger learns what an unclean election has lost only when the winner takes over.
         let is_current = |placed: &PartitionImage| {
             !committed.allows_unclean_elections || committed.last_leader_epoch == Some(placed.leader_epoch)
         };
-        let is_in_sync =
-            || self.hosts_of(log, |placed, id| placed.isr.contains(id) && is_current(placed)).contains(&host);
-        let is_required = |offset: i64| committed.is_required(offset);
-        match (partition.log_end().0..committed.end()).find(|offset| is_required(*offset)) {
-            Some(offset) if is_up && !partition.has_lost_end() && is_in_sync() => {
-                Err(format!("it is in sync, and ends before the committed offset {offset}"))
-            }
-            _ => Ok(()),
+        let is_in_sync = self.hosts_of(log, |placed, id| placed.isr.contains(id) && is_current(placed)).contains(&host);
+        if !is_up || !is_in_sync || partition.has_lost_end() {
+            return Ok(());
+        }
+        self.replicas[log].hosts[host].in_sync_to = committed.end();
+        match (partition.log_end().0..committed.end()).find(|offset| committed.is_required(*offset)) {
+            Some(offset) => Err(format!("it is in sync, and ends before the committed offset {offset}")),
+            None => Ok(()),
         }
     }
 

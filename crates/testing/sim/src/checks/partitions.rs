@@ -25,14 +25,18 @@ impl Partitions {
     ) -> Result<(), String> {
         for partition in node.replicas.topics.partitions() {
             let (start, end, high_watermark) = (partition.log_start(), partition.log_end(), partition.high_watermark());
-            if partition.dir().is_some_and(|dir| dir.is_offline()) || corrupted.contains(&partition.topic_id()) {
+            if partition.dir().is_some_and(|dir| dir.is_offline()) {
+                continue;
+            }
+            let is_corrupted = corrupted.contains(&partition.topic_id());
+            if is_corrupted && partition.is_offline() {
                 continue;
             }
             if start > high_watermark && !is_skipping(&partition) || high_watermark > end || partition.is_offline() {
                 let state = if partition.is_offline() { "offline" } else { "impossible" };
                 return Err(format!("{partition:?} is {state}: {start} <= {high_watermark} <= {end}"));
             }
-            if let Some(damage) = partition.damage().first().filter(|_| !a_disk_failed) {
+            if let Some(damage) = partition.damage().first().filter(|_| !a_disk_failed && !is_corrupted) {
                 return Err(format!("{partition:?} is damaged: {damage}"));
             }
             let key = (host, partition.topic_id(), partition.index());

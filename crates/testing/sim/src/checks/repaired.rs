@@ -28,7 +28,8 @@ impl World {
             for host in self.assigned_hosts(log) {
                 let holes = &self.replicas[log].hosts[host].holes;
                 let reported = (!holes.is_empty()).then(|| format!("it reports the holes {holes:?}"));
-                if let Some(flaw) = reported.or_else(|| self.flaw(host, log)).or_else(|| self.stale_index(host, log)) {
+                let flaw = reported.or_else(|| self.flaw(host, log)).or_else(|| self.stale_index(host, log));
+                if let Some(flaw) = flaw.or_else(|| self.overdue_record(host, log)) {
                     return Some(format!("host {host}, {}: {flaw}", self.history.ledger.logs[log].dir_name));
                 }
             }
@@ -65,6 +66,15 @@ impl World {
         Some(format!("it has the value at {value}, but not its tombstone at {tombstone}"))
     }
 
+    /// A record that retention should have deleted by every clock.
+    fn overdue_record(&self, host: usize, log: usize) -> Option<String> {
+        let (committed, start) = (&self.history.ledger.logs[log], self.replicas[log].hosts[host].checked_start);
+        let slowest = self.hosts.iter().map(|host| host.now(self.time_ns).wall).min()?;
+        // A segment expires with its newest record.
+        let newest = (start..committed.end()).map(|offset| committed.record(offset).timestamp).max()?;
+        (newest.0 + committed.retention_ms? < slowest.0).then(|| format!("offset {start} has expired"))
+    }
+
     /// An index of a sealed segment that is still as the simulator left it.
     fn stale_index(&self, host: usize, log: usize) -> Option<String> {
         let replica = &self.replicas[log].hosts[host];
@@ -82,6 +92,7 @@ impl World {
     /// Reads every log from each of its replicas, and looks up some timestamps.
     pub(crate) fn read_all_replicas(&mut self) -> Result<(), Violation> {
         for log in 0..self.replicas.len() {
+            self.history.ledger.logs[log].settle();
             for host in self.assigned_hosts(log) {
                 let read = self.read_replica(host, log).and_then(|()| self.look_up_timestamps(host, log));
                 let name = &self.history.ledger.logs[log].dir_name;

@@ -9,7 +9,7 @@ use protocol::{
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic},
     },
     records::next_batch,
-    types::{BrokerId, Offset, Timestamp, Uuid},
+    types::{BrokerId, Offset, Timestamp},
 };
 
 use super::{auditor::read_committed, transactor::read};
@@ -72,10 +72,7 @@ impl Read {
             }
             match log.compare(&batch) {
                 Ok(offsets) => received.extend(offsets),
-                // The replica has yet to truncate its log.
-                Err(_) if batch.crc_is_valid() && log.truncated_to.is_some_and(|to| to <= batch.base_offset.0) => {
-                    return Ok(self.offset);
-                }
+                Err(_) if log.may_be_stale(&batch) => return Ok(self.offset),
                 Err(problem) => return Err(format!("{self:?}: {problem}")),
             }
             if batch.next_offset().0 <= next {
@@ -184,8 +181,7 @@ impl Verifier {
         let anybody = pick(cx.rng, cx.nodes);
         let to =
             if lookup.is_some() || cx.rng.bool() { self.links.leader(cx, topic, partition) } else { Some(anybody) };
-        let exists = cx.history.topics[topic].id != Uuid::ZERO;
-        let Some(to) = to.filter(|to| exists && self.links.reach(cx, *to)) else {
+        let Some(to) = to.filter(|to| self.links.reach(cx, *to)) else {
             return self.links.pause(cx, self.pace_us);
         };
         if let Some(lookup) = lookup {

@@ -108,7 +108,7 @@ impl World {
             source != host && self.hosts.len() > 2 && !self.plan.nodes.iter().any(|node| node.broker_only);
         let Some(image) = self.checks.newest_image().filter(|_| is_possible) else { return false };
         let source = &self.hosts[source];
-        let voters = source.node.as_ref().map_or_else(|| source.voters.clone(), |node| node.quorum.voters());
+        let voters = source.known_voters();
         let are_all_voters = || {
             self.hosts.iter().all(|host| {
                 let logs = host.logs(image);

@@ -11,8 +11,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use protocol::records::HEADER_SIZE;
-
 use crate::{
     plan::{Harm, PartitionName, Workload},
     random::pick,
@@ -22,6 +20,7 @@ use crate::{
 };
 
 mod anchors;
+mod detection;
 mod old_peers;
 mod segment_lists;
 mod sources;
@@ -58,6 +57,26 @@ impl Change {
             Self::BadSectors(_) | Self::Delete => 0..usize::MAX,
         }
     }
+
+    /// The bytes that are really lost.
+    fn written(&self) -> Range<usize> {
+        match self {
+            // The kernel fails the read of a whole page.
+            Self::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
+            change => change.bytes(),
+        }
+    }
+}
+
+/// A change to a segment, and the batch that it aims at.
+struct Target {
+    /// An index of [`Replica::segments`].
+    segment: usize,
+    path: PathBuf,
+    bytes: Range<usize>,
+    offsets: Range<i64>,
+    change: Change,
+    what: &'static str,
 }
 
 impl World {
@@ -154,91 +173,42 @@ impl World {
 
     /// Corrupts the batch at `offset`, or any. `is_lossy`: that may be the last copy.
     fn corrupt_segment(&mut self, host: usize, log: usize, kind: Harm, offset: Option<i64>, is_lossy: bool) {
-        // The only replica stays offline until its disk can be read, because recovery may truncate what it cannot read.
-        if kind == Harm::BadSectors && !self.topic_of(log).is_replicated {
+        let Some(target) = self.draw_target(host, log, kind, offset) else { return };
+        let Some(loss) = self.detectable_loss(host, log, &target) else { return };
+        let last_copies = self.last_copies(host, log, loss.offsets.clone());
+        // Without the end of a log, its offsets are assigned again.
+        let is_allowed = last_copies.is_empty() || is_lossy && !loss.is_at_end;
+        if !is_allowed || !self.history.ledger.logs[log].keeps_salvage_exact(loss.misplaced, &last_copies) {
             return;
         }
-        let may_corrupt = self.may_corrupt(host, log);
-        let replica = &self.replicas[log].hosts[host];
-        let Some(dir) = &replica.dir else { return };
+        if !last_copies.is_empty() {
+            self.allow_loss(log, &last_copies);
+        }
+        let (Target { path, change, what, segment, .. }, offsets) = (target, loss.offsets);
+        let replica = &mut self.replicas[log].hosts[host];
+        replica.faults.insert(replica.segments[segment].file.inode, loss.faults);
+        self.harm(host, &path, &change);
+        for index in ["index", "timeindex", "txnindex"].iter().filter(|_| kind == Harm::DeleteSegmentFiles) {
+            self.hosts[host].disk.delete(&path.with_extension(index));
+        }
+        self.note_corruption(host, log, what, format_args!("{}, {change:?}, offsets {offsets:?}", path.display()));
+    }
+
+    fn draw_target(&mut self, host: usize, log: usize, kind: Harm, offset: Option<i64>) -> Option<Target> {
+        let (may_corrupt, replica) = (self.may_corrupt(host, log), &self.replicas[log].hosts[host]);
         let spares_last = matches!(kind, Harm::TruncateSegment | Harm::DeleteSegment | Harm::DeleteSegmentFiles);
         let segments = replica.segments.iter().take(replica.segments.len().saturating_sub(spares_last.into()));
         let batches = segments.enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
         let is_target = |batch: &Batch| {
             may_corrupt(batch) && !batch.records().is_empty() && offset.is_none_or(|at| batch.offsets.contains(&at))
         };
-        let Some((i, batch)) = self.faults.choice(batches.filter(|(_, batch)| is_target(batch)).collect::<Vec<_>>())
-        else {
-            return;
-        };
-        let (segment, is_sealed) = (&replica.segments[i], i + 1 < replica.segments.len());
-        let (harm, what) = draw_change(&mut self.faults, kind, segment, batch, i == 0);
-        let written = match &harm {
-            // The kernel fails the read of a whole page.
-            Change::BadSectors(bytes) => bytes.start / PAGE * PAGE..bytes.end.next_multiple_of(PAGE),
-            harm => harm.bytes(),
-        };
-        let hits_base_offset =
-            |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + BASE_OFFSET.end));
-        let moves_batch =
-            matches!(harm, Change::Flip { .. } | Change::Zero(_)) && segment.batches.iter().any(hits_base_offset);
-        if moves_batch && replica.unlisted.contains(&segment.file.inode) {
-            return;
-        }
-        if !segment.batches.iter().filter(|batch| overlap(&batch.bytes, &written)).all(&may_corrupt) {
-            return;
-        }
-        let (mut faults, inode) = (replica.faults_of(segment), segment.file.inode);
-        // Only the segment list records offset gaps, and the last segments of a backup may be newer than its list.
-        let may_move = moves_batch && self.history.ledger.logs[log].may_have_gaps();
-        if may_move && faults.has_lost_end {
-            return;
-        }
-        faults.needs_list |= may_move;
-        let is_in_payload = batch.bytes.start + HEADER_SIZE <= written.start && written.end <= batch.bytes.end;
-        faults.add(&harm.bytes(), !is_in_payload);
-        if let [.., before, last] = &segment.batches[..]
-            && !is_sealed
-            && last.offsets.end > replica.saved_recovery_point(&self.hosts[host].disk, &self.history.ledger.logs[log])
-            && overlap(&before.bytes, &faults.unverifiable(&self.history.ledger.logs[log]))
-        {
-            // A single batch at the recovery point has no anchor: it could be the last synced one, with a flipped
-            // offset.
-            faults.add(&last.bytes, false);
-        }
-        let lost = [harm.bytes(), faults.unverifiable(&self.history.ledger.logs[log])];
-        let offsets = hole_around(replica, segment, &lost).unwrap_or(batch.offsets.clone());
-        let is_at_end = replica.intact().all(|batch| batch.offsets.start < offsets.end);
-        // Without its list, a log that has lost its end may as well be a backup from before the last compaction. Its
-        // other records then no longer count as sources.
-        if is_at_end && replica.lacks_checksums() && self.history.ledger.logs[log].is_compacted {
-            return;
-        }
-        let is_undetectable = spares_last && replica.lacks_checksums() && !self.topic_of(log).is_replicated;
-        // Nothing tells the only replica whether compaction has left that gap.
-        if is_undetectable && self.history.ledger.logs[log].is_compacted {
-            return;
-        }
-        let path = dir.join(&*segment.file.name);
-
-        let last_copies = self.last_copies(host, log, offsets.clone());
-        let committed = &mut self.history.ledger.logs[log];
-        if !committed.keeps_salvage_exact(faults.hides_move().then(|| offsets_of(replica, segment)), &last_copies) {
-            return;
-        }
-        if !last_copies.is_empty() {
-            // Without the end, offsets are assigned again.
-            if !is_lossy || is_at_end {
-                return;
-            }
-            self.allow_loss(log, &last_copies);
-        }
-        self.replicas[log].hosts[host].faults.insert(inode, faults);
-        self.harm(host, &path, &harm);
-        for index in ["index", "timeindex", "txnindex"].iter().filter(|_| kind == Harm::DeleteSegmentFiles) {
-            self.hosts[host].disk.delete(&path.with_extension(index));
-        }
-        self.note_corruption(host, log, what, format_args!("{}, {harm:?}, offsets {offsets:?}", path.display()));
+        let (i, batch) = self.faults.choice(batches.filter(|(_, batch)| is_target(batch)).collect::<Vec<_>>())?;
+        let segment = &replica.segments[i];
+        let (change, what) = draw_change(&mut self.faults, kind, segment, batch, i == 0);
+        let (path, written) = (replica.dir.as_ref()?.join(&*segment.file.name), change.written());
+        let spares_others = segment.batches.iter().filter(|it| overlap(&it.bytes, &written)).all(&may_corrupt);
+        let (bytes, offsets) = (batch.bytes.clone(), batch.offsets.clone());
+        spares_others.then_some(Target { segment: i, path, bytes, offsets, change, what })
     }
 
     fn allow_loss(&mut self, log: usize, offsets: &[i64]) {
@@ -393,7 +363,7 @@ impl World {
         }
         self.replicas[log].hosts[host].was_corrupted = true;
         self.history.ledger.was_corrupted = true;
-        self.end_rack_guarantees();
+        self.history.topics[self.history.ledger.logs[log].topic].survives_rack_loss = false;
     }
 }
 

@@ -12,7 +12,7 @@ use storage::{
     partition_metadata,
 };
 
-use crate::world::World;
+use crate::{plan::Topic, world::World};
 
 impl World {
     pub(super) fn lose_log_ends(&mut self, host: usize) {
@@ -24,9 +24,12 @@ impl World {
                 let Some(dir) = self.replica_dir(&self.hosts[host].disk, host, (i, p)) else { continue };
                 let backup = self.hosts[host].backup.as_ref().map(|backup| backup.disk.clone());
                 let backup = backup.filter(|backup| self.replica_dir(backup, host, (i, p)).as_ref() == Some(&dir));
+                // That of a compacted log is repaired, which only the ledger can follow: see `Harm::RestoreBackup`.
+                let backup =
+                    backup.filter(|_| !self.plan.topic(&self.history.topics[i].name).is_some_and(Topic::is_compacted));
                 if let Some(what) = self.lose_end(host, &dir, backup).expect("the disk works") {
                     self.history.a_log_lost_its_end = true;
-                    self.end_rack_guarantees();
+                    self.history.topics[i].survives_rack_loss = false;
                     self.count(what);
                     self.note(format_args!("host {host}, {}: {what}", dir.display()));
                     self.history.topics[i].partitions[p].set_held(host, None);

@@ -169,12 +169,12 @@ impl World {
 
     /// The disk of a host breaks, and another one takes its place.
     fn replace_disk(&mut self, host: usize) {
-        self.end_rack_guarantees();
-        if self.is_alone_somewhere(host) || self.is_metadata_corrupt() || !self.may_lose_replicas(host) {
+        if self.is_alone_somewhere(host) || self.is_metadata_corrupt() || !self.may_lose_replicas(host, &[]) {
             return;
         }
         self.die(host, Death::PowerCut);
         self.change_disk(host);
+        self.end_rack_guarantees();
         self.work.is_mending = true;
     }
 }

@@ -47,12 +47,15 @@ pub(crate) struct CommittedLog {
     /// Whether a mirror may write it. It then has the gaps of its source, and `milena mirror recover` truncates it.
     pub(crate) is_mirrored: bool,
     pub(crate) allows_unclean_elections: bool,
-    /// The first offset that it has ever been truncated to. Replicas may lag behind the ledger from there on.
-    pub(crate) truncated_to: Option<i64>,
+    /// The first offset that it has been truncated to, until all replicas have followed.
+    truncated_to: Option<i64>,
+    /// The batches that those truncations have removed.
+    truncated: Vec<Batch>,
     /// The leader epoch that each replica has applied.
     pub(crate) leader_epochs: SortedMap<BrokerId, LeaderEpoch>,
-    /// The newest epoch in which a replica has led.
+    /// The newest epoch in which a replica has led, and its host.
     pub(crate) last_leader_epoch: Option<LeaderEpoch>,
+    pub(crate) last_leader: usize,
     /// The highest offset before which records have expired or a client has asked to delete them, and the highest
     /// acknowledged one.
     pub(crate) trim_requested: i64,
@@ -229,8 +232,12 @@ impl CommittedLog {
 
     /// Takes back the records from `offset` on, which reopens the transactions that ended there.
     pub(crate) fn truncate(&mut self, offset: i64) {
-        for marker in self.records.split_off(offset as usize).into_iter().rev().filter(|it| !it.decides.is_empty()) {
-            self.open.insert(marker.batch.producer.0, marker.decides);
+        assert!(!self.is_compacted, "the removed records may have superseded others");
+        for record in self.records.split_off(offset as usize).into_iter().rev() {
+            if !record.decides.is_empty() {
+                self.open.insert(record.batch.producer.0, record.decides);
+            }
+            self.truncated.push(record.batch);
         }
         for offsets in self.open.values_mut() {
             offsets.retain(|open| *open < offset);
@@ -243,12 +250,28 @@ impl CommittedLog {
         self.truncated_to = Some(self.truncated_to.map_or(offset, |earlier| earlier.min(offset)));
     }
 
+    /// Whether a batch that is not in the ledger may come from a replica that has yet to truncate it.
+    pub(crate) fn may_be_stale(&self, batch: &RecordBatch<'_>) -> bool {
+        let found = (batch.base_offset.0, batch.partition_leader_epoch, batch.crc);
+        // A replaced leader commits batches that the ledger never sees.
+        let is_foreign = || self.truncated_to.is_some_and(|to| to <= found.0) && !self.has_batch(batch.crc);
+        batch.crc_is_valid()
+            && (self.truncated.iter().any(|it| (it.offsets.start, it.epoch, it.crc) == found) || is_foreign())
+    }
+
+    /// Notes that all replicas have followed its truncations.
+    pub(crate) fn settle(&mut self) {
+        (self.truncated_to, self.truncated) = (None, Vec::new());
+        self.records.iter_mut().for_each(|record| record.was_reopened = false);
+    }
+
     /// Whether its leaders may take back committed records, which other replicas then keep for a while.
     pub(crate) fn may_be_truncated(&self) -> bool {
         self.is_mirrored || self.allows_unclean_elections
     }
 
-    /// Whether a discard may have aborted the committed transaction of a record, because nothing showed its outcome.
+    /// Whether a discard may have aborted the committed transaction of a record, because nothing showed its outcome. An
+    /// intact marker after the lost offsets does not show it: that could end the producer's next transaction.
     pub(crate) fn may_be_presumed_aborted(&self, offset: i64) -> bool {
         let committed_at = self.record(offset).committed_at.filter(|_| !self.discarded.is_empty());
         committed_at.is_some_and(|marker| (offset + 1..=marker).any(|between| self.was_salvaged(between)))

@@ -44,7 +44,7 @@ impl Status {
 }
 
 impl Host {
-    fn led(&self, partition: usize) -> Option<Arc<Partition>> {
+    pub(super) fn led(&self, partition: usize) -> Option<Arc<Partition>> {
         let node = self.node.as_ref().filter(|node| node.is_up())?;
         let topic = node.replicas.topics.by_name(TOPIC)?;
         let replica = topic.partition(partition as i32)?;

@@ -204,7 +204,13 @@ impl Operator {
         let (mut next, mut steps) = (current.next(current.state), Vec::new());
         for partition in 0..PARTITIONS {
             let is_current = status.partitions[partition].as_ref().is_some_and(|it| it.revision == current.revision);
-            if let Some(offset) = status.diverged_at(partition).filter(|_| is_current) {
+            // Otherwise, the command would delete the topic and copy it again.
+            let is_local = |offset: &Offset| {
+                let mut leaders = cluster.world.hosts.iter().filter_map(|host| host.led(partition)).peekable();
+                leaders.peek().is_some() && leaders.all(|leader| leader.earliest_local_offset().0 < *offset)
+            };
+            let offset = status.diverged_at(partition).filter(|it| !regions.scenario.is_tiered || is_local(it));
+            if let Some(offset) = offset.filter(|_| is_current) {
                 let leader_epoch = LeaderEpoch(topic.partitions[&(partition as i32)].leader_epoch.0 + 1);
                 next.truncations.insert(partition as i32, Truncation { offset, leader_epoch });
                 steps.push(Step::FindReopened(partition, offset));

@@ -61,6 +61,10 @@ fn a_mistake_in_a_plan_is_named() {
         (r#"fault = "pause", host = "leader of orders-1""#, "the plan has no partition orders-1"),
         (r#"fault = "pause", host = "leader""#, "expected `node ID`"),
         (r#"fault = "crash", how = "kill", after-write = 1"#, "unknown field `after-write`"),
+        (r#"fault = "pause", for_ms = 1"#, "unknown field `for_ms`"),
+        (r#"fault = "pause", host = "rack 7""#, "the plan has no rack 7"),
+        (r#"fault = "pause", delay-ms = 1"#, "`delay-ms` needs `after`"),
+        (r#"fault = "cut-mirror""#, "the plan has no mirror"),
         (r#"fault = "corrupt", partition = "orders-0", harm = "zeros""#, "orders needs `ledger = true`"),
     ] {
         let error = plan(fault).parse::<Plan>().unwrap_err().to_string();

@@ -34,6 +34,7 @@ const AGREED_NS: u64 = 60_000 * MS;
 impl World {
     pub(crate) fn set_up(&mut self) -> Result<(), Violation> {
         self.history.is_cluster = self.is_cluster();
+        self.history.has_mirror = self.is_mirrored;
         self.history.has_tiers = self.plan.remote_store.is_some();
         self.history.files_are_scarce = self.plan.nodes.iter().any(|node| node.open_files_max.is_some())
             || self.plan.has_fault(|kind| matches!(kind, FaultKind::ExhaustFiles { .. }));

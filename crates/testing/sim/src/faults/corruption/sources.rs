@@ -4,6 +4,8 @@
 
 use std::ops::Range;
 
+use protocol::types::Uuid;
+
 use crate::{segments::overlap, world::World};
 
 impl World {
@@ -20,10 +22,10 @@ impl World {
         offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
     }
 
-    /// Whether a host may lose its replicas of all logs in the ledger.
-    pub(crate) fn may_lose_replicas(&mut self, host: usize) -> bool {
+    /// Whether a host may lose its replicas of all logs in the ledger. The `covered` topics have to survive that.
+    pub(crate) fn may_lose_replicas(&mut self, host: usize, covered: &[Uuid]) -> bool {
         (0..self.replicas.len()).all(|log| {
-            self.topic_of(log).survives_rack_loss
+            covered.contains(&self.topic_of(log).id)
                 || self.refresh(host, log).is_none()
                 || self.may_lose_replica(host, log)
         })

@@ -75,7 +75,8 @@ impl Generator<'_> {
             sources.drain(..sources.len().saturating_sub(1));
         }
         let intensity = self.pick(&[2, 4, 8]) * if self.has(Mirrors) { 2 } else { 1 };
-        for &source in &sources {
+        sources.retain(|&source| {
+            let count = self.cluster.faults.len();
             let most = match source {
                 _ if self.features.is_single_fault => 1,
                 RollingRestarts => 1,
@@ -88,7 +89,8 @@ impl Generator<'_> {
                     self.time_ms(if matches!(source, Corruption | LostBatches) { CORRUPTIBLE_AFTER_MS } else { 0 });
                 self.add_incident(source, at_ms);
             }
-        }
+            self.cluster.faults.len() > count
+        });
         self.add_disasters(intensity);
         self.cluster.faults.retain(|fault| fault.at_ms <= self.duration_ms);
         self.cluster.faults.sort_by_key(|fault| fault.at_ms);
