@@ -358,6 +358,8 @@ fn giving_up_a_batch_changes_the_outcome_of_no_transaction() {
         node.stop(log);
         unlink(&node, |name| !name.ends_with(".log") && name != crate::PARTITION_METADATA);
         let mut log = node.open(small());
+        // Without the segment list, a gap at the end of a segment has to be discarded again.
+        repair(&mut log, &Vec::new(), lost, true);
         let expected: Vec<_> = committed(&before).into_iter().filter(|offset| *offset != lost.start).collect();
         assert_eq!(committed(&content(&node, &mut log)), expected, "without {lost:?}");
         assert_eq!(log.last_stable_offset(log.end()), log.end());
