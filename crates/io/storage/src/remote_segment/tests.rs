@@ -189,11 +189,12 @@ fn a_flipped_bit_in_any_file_is_detected_or_changes_nothing_for_readers() {
         index
             .times
             .push(crate::index::TimeEntry { timestamp: Timestamp(i64::from(offset) * 10), relative_offset: offset });
-        let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset.into()));
+        let batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset.into()));
+        let mut batch = batch.leader_epoch(LeaderEpoch(3));
         batch.append(Timestamp(i64::from(offset) * 10), None, Some(b"value"), &[]);
         log.extend(batch.build());
     }
-    let epochs = [(Found::read(0, &log).unwrap().header.partition_leader_epoch, Offset(0))];
+    let epochs = [(LeaderEpoch(3), Offset(0))];
     let aborted = [(7, 0, 2, 1), (8, 1, 3, 4)].map(|(producer, first, last, stable)| AbortedTxn {
         producer_id: ProducerId(producer),
         first_offset: Offset(first),
