@@ -40,7 +40,7 @@ mod platter;
 mod process;
 
 pub use corruption::FileView;
-use platter::{Dir, DirChange, File, FileChange, Inode};
+use platter::{Dir, DirChange, File, FileChange, Inode, SECTOR};
 use process::{Descriptor, Process};
 
 /// Operations that will fail with an IO error.
@@ -656,7 +656,14 @@ impl DiskFile for FaultFile {
             // planned faults are not.
             let torn = outcome.as_ref().is_err_and(DiskError::is_full)
                 || state.stopped() && !std::mem::replace(&mut state.torn, true);
-            bytes.truncate(if torn { below(&mut state.chance, bytes.len() as u64 + 1) as usize } else { 0 });
+            // The kernel copies whole pages, so neither a kill nor a full disk tears an overwrite within a sector.
+            let end = position + bytes.len();
+            let is_atomic = end <= self.content(state).size() && end <= (position / SECTOR + 1) * SECTOR;
+            bytes.truncate(if torn && !is_atomic {
+                below(&mut state.chance, bytes.len() as u64 + 1) as usize
+            } else {
+                0
+            });
         } else {
             let room = state.free().saturating_add(self.content(state).taken().saturating_sub(position));
             if bytes.len() > room {

@@ -15,7 +15,7 @@ use std::{
 
 use protocol::sorted::{SortedMap, SortedSet};
 /// The unit in which unsynced bytes are lost.
-const SECTOR: usize = 512;
+pub(super) const SECTOR: usize = 512;
 
 #[derive(Clone, Debug)]
 pub(super) enum Inode {
