@@ -106,7 +106,10 @@ impl Expirer {
             match (written.poll(waker), stage) {
                 (Poll::Pending, _) => return true,
                 (Poll::Ready(_), Stage::Delete) => remote.activity.deletions.add(1),
-                (Poll::Ready(Ok(())), _) => announced.push(copy.clone()),
+                (Poll::Ready(Ok(())), _) => {
+                    protocol::mark!("tiers.announces-deletion");
+                    announced.push(copy.clone());
+                }
                 // The metadata topic was deleted.
                 (Poll::Ready(Err(_)), _) => {}
             }

@@ -57,6 +57,7 @@ impl RemoteLogManager {
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
         drop(cache);
+        protocol::mark!("tiers.leader-skips-remote-records");
         self.request_tier_state(partition.key(), state);
     }
 

@@ -119,6 +119,14 @@ impl Feature {
         }
     }
 
+    /// Whether it needs several controllers, or replicas that do not all lose their disks at once.
+    pub(super) fn needs_peers(self) -> bool {
+        matches!(
+            self,
+            Racks | Reassignments | DynamicQuorum | LostDisks | UncleanElections | Corruption | CorruptMetadata
+        )
+    }
+
     fn requires(self) -> &'static [Self] {
         match self {
             Restores => &[Transactions, Tiers],
@@ -145,6 +153,33 @@ impl fmt::Display for Feature {
     }
 }
 
+/// A recovery branch that needs several features and precisely timed faults. Independent draws reach each in about one
+/// seed of 10,000, so a few seeds aim at one. Their other features and faults are still random.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Aim {
+    /// A follower returns from a backup after the tombstones that it lacks were purged.
+    OutdatedFollower,
+    /// A leader dies before its follower has learned that remote segments have expired.
+    ExpiryDuringFailover,
+    /// `milena.segments` is lost after local segments were deleted, and before the next checkpoint.
+    ListLossAfterOffload,
+    /// A disk fills up while recovery writes the files of a new log again.
+    FullDiskAfterPowerCut,
+    /// A new disk fills up while its leader resumes after the remote segments.
+    FullDiskAfterDiskLoss,
+}
+
+impl Aim {
+    /// With their features, and the fewest hosts.
+    const ALL: [(Self, &[Feature], u8); 5] = [
+        (Self::OutdatedFollower, &[Compaction, LostDisks], 3),
+        (Self::ExpiryDuringFailover, &[Tiers, Retention, Crashes], 3),
+        (Self::ListLossAfterOffload, &[Tiers, Producers, Corruption, Crashes], 1),
+        (Self::FullDiskAfterPowerCut, &[FullDisks, PowerCuts], 1),
+        (Self::FullDiskAfterDiskLoss, &[Restores, FullDisks], 2),
+    ];
+}
+
 /// Limits what a seed may choose.
 #[derive(Clone, Debug, Default)]
 pub struct Constraints {
@@ -169,6 +204,7 @@ pub(super) struct Features {
     pub(super) enabled: SortedSet<Feature>,
     /// Whether only one thing goes wrong, which is what users usually meet.
     pub(super) is_single_fault: bool,
+    pub(super) aim: Option<Aim>,
 }
 
 impl Features {
@@ -178,9 +214,13 @@ impl Features {
         let hosts = constraints.hosts.or(rng.choice(sizes)).unwrap_or(1);
         let required_faults = constraints.with.iter().filter(|feature| feature.is_fault()).count();
         let is_single_fault = chance(rng, 25) && required_faults <= 1;
-        let mut features = Self { hosts, enabled: SortedSet::new(), is_single_fault };
+        let mut features = Self { hosts, enabled: SortedSet::new(), is_single_fault, aim: None };
         for &feature in &constraints.with {
             features.enable(feature, constraints).then_some(()).ok_or(ConstraintError(feature))?;
+        }
+        let (aim, needed, hosts_min) = pick(rng, &Aim::ALL);
+        if chance(rng, 8) && constraints.with.is_empty() && !is_single_fault && hosts >= hosts_min {
+            features.aim = needed.iter().all(|feature| features.enable(*feature, constraints)).then_some(aim);
         }
 
         let (mut faults, others): (Vec<_>, Vec<_>) = Feature::value_variants().iter().partition(|it| it.is_fault());
@@ -213,7 +253,7 @@ impl Features {
     /// The same for a cluster of another size.
     pub(super) fn for_hosts(&self, hosts: u8) -> Self {
         let enabled = self.enabled.iter().copied().filter(|feature| feature.fits(hosts)).collect();
-        Self { hosts, enabled, ..*self }
+        Self { hosts, enabled, aim: None, ..*self }
     }
 
     pub(super) fn has(&self, feature: Feature) -> bool {
@@ -234,6 +274,7 @@ impl Features {
         let added = || feature.requires().iter().copied().chain([feature]);
         let is_possible = added().all(|new| {
             new.fits(self.hosts)
+                && !(new.needs_peers() && self.aim == Some(Aim::FullDiskAfterDiskLoss))
                 && !constraints.without.contains(&new)
                 && !self.enabled.iter().any(|old| old.conflicts_with(new))
         });

@@ -12,7 +12,7 @@ use super::{
     Cluster, ConstraintError, Constraints, Death,
     Feature::{self, *},
     MIN_INSYNC_RACKS, Mirror, Node, Plan, RemoteStore, Topic, UNCLEAN_ELECTIONS, Workload,
-    features::Features,
+    features::{Aim, Features},
 };
 use crate::{
     mirrors,
@@ -20,6 +20,7 @@ use crate::{
     settings::SESSION_MS,
 };
 
+mod aims;
 mod configs;
 mod faults;
 
@@ -28,6 +29,10 @@ const UNREPLICATED: &str = "single";
 
 /// A topic with two replicas, so that a majority of the controllers is left when only its follower runs.
 const UNCLEAN: &str = "unclean";
+
+const KEYED: &str = "keyed";
+
+const EXPIRING: &str = "expiring";
 
 impl Plan {
     /// The plan of a seed, and its features.
@@ -87,6 +92,8 @@ fn duration_ms(features: &Features, rng: &mut Rng) -> u64 {
         () if features.has(Racks) => 15_000,
         // Only records that are a few seconds old expire, or can be corrupted under a running node.
         () if features.has(Corruption) || features.has(Retention) => pick(rng, &[6_000, 10_000]),
+        () if features.aim == Some(Aim::OutdatedFollower) => 10_000,
+        () if features.aim == Some(Aim::FullDiskAfterDiskLoss) => 6_000,
         () if features.hosts == 1 => pick(rng, &[1_500, 4_000]),
         () if features.is_single_fault => 2_000,
         () => pick(rng, &[4_000, 10_000]),
@@ -132,15 +139,7 @@ impl Generator<'_> {
             self.hosts() == 1 && !self.has_any(&[Mirrors, Restores, StoreFaults, Corruption, Retention, ShareGroups]);
         let store = if may_be_local && self.rng.bool() { RemoteStore::Local } else { RemoteStore::Shared };
         self.cluster.remote_store = self.has(Tiers).then_some(store);
-        let needs_peers = self.has_any(&[
-            Racks,
-            Reassignments,
-            DynamicQuorum,
-            LostDisks,
-            UncleanElections,
-            Corruption,
-            CorruptMetadata,
-        ]);
+        let needs_peers = self.features.enabled.iter().any(|feature| feature.needs_peers());
         let has_one_controller = self.has(Restores) && !needs_peers;
         for host in 0..self.features.hosts {
             let (offsets, drifts): (&[i64], &[i64]) = match self.has(Clocks) {
@@ -199,14 +198,14 @@ impl Generator<'_> {
             self.add(|pace_ms| Workload::Share { topic, members, pace_ms: member_pace_ms(pace_ms) });
         }
         if self.has(Compaction) {
-            let topic = self.add_compacted_topic("keyed", true);
+            let topic = self.add_compacted_topic(KEYED, true);
             self.add(|pace_ms| Workload::Update { topic, pace_ms });
         }
         if self.has(Retention) {
             let retention_ms = self.pick(&["1000", "3000"]);
             let segment_bytes = self.pick(&["400", "800"]);
             let configs = [("retention.ms", retention_ms), ("internal.segment.bytes", segment_bytes)];
-            let topic = self.add_deleting_topic("expiring", 1, true, &configs);
+            let topic = self.add_deleting_topic(EXPIRING, 1, true, &configs);
             self.add(|pace_ms| Workload::Update { topic, pace_ms });
         }
         if self.has(Admin) {

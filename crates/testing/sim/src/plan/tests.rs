@@ -74,7 +74,8 @@ fn a_mistake_in_a_plan_is_named() {
 
 #[test]
 fn shrinking_keeps_only_what_the_failure_needs() {
-    let constraints = Constraints { with: vec![Corruption, Pauses, Pipelines], ..Default::default() };
+    let (with, without) = (vec![Corruption, Pauses, Pipelines], vec![Mirrors]);
+    let constraints = Constraints { with, without, ..Default::default() };
     let (plan, _) = plans(&constraints).find(|(plan, _)| plan.size() > 30).unwrap();
     // Every other schedule hides the failure.
     let fails = |plan: &Plan| {

@@ -138,6 +138,9 @@ impl Cluster {
                 self.has_partition(partition, true)
             }
             Isolate { from: Some(id), .. } => self.has_node(*id),
+            ReplaceReplicas if self.nodes.iter().skip(1).any(|node| !node.broker_only) => {
+                needs(false, "`replace-replicas`", "`broker-only` for all nodes but the first")
+            }
             Store { .. } | Restore | ReplaceReplicas => {
                 exists(self.remote_store == Some(RemoteStore::Shared), "shared remote store")
             }

@@ -92,6 +92,9 @@ impl Generator<'_> {
             self.cluster.faults.len() > count
         });
         self.add_disasters(intensity);
+        if let Some(aim) = self.features.aim {
+            self.add_aimed_faults(aim);
+        }
         self.cluster.faults.retain(|fault| fault.at_ms <= self.duration_ms);
         self.cluster.faults.sort_by_key(|fault| fault.at_ms);
         sources
@@ -108,12 +111,12 @@ impl Generator<'_> {
         }
     }
 
-    fn up_to(&mut self, limits: &[u64]) -> u64 {
+    pub(super) fn up_to(&mut self, limits: &[u64]) -> u64 {
         let limit = self.pick(limits);
         self.rng.u64(1..=limit)
     }
 
-    fn push(&mut self, at_ms: u64, kind: FaultKind, host: Option<Target>) -> &mut Fault {
+    pub(super) fn push(&mut self, at_ms: u64, kind: FaultKind, host: Option<Target>) -> &mut Fault {
         self.cluster.faults.push(Fault { at_ms, after: None, delay_ms: 0, kind, host, for_ms: 0 });
         self.cluster.faults.last_mut().expect("it was just added")
     }
@@ -139,13 +142,13 @@ impl Generator<'_> {
         self.rng.choice(triggers).map(|(prefix, _)| *prefix)
     }
 
-    fn partition(&mut self, is_wanted: impl Fn(&Self, &Topic) -> bool) -> Option<PartitionName> {
+    pub(super) fn partition(&mut self, is_wanted: impl Fn(&Self, &Topic) -> bool) -> Option<PartitionName> {
         let topics: Vec<_> = self.cluster.topics.iter().filter(|topic| is_wanted(self, topic)).collect();
         let topic = self.rng.choice(topics)?;
         Some(PartitionName { topic: topic.name.clone(), index: self.rng.usize(..topic.replicas.len()) })
     }
 
-    fn target(&mut self) -> Target {
+    pub(super) fn target(&mut self) -> Target {
         let partition = self.partition(|_, _| true);
         self.target_near(partition)
     }
@@ -279,7 +282,7 @@ impl Generator<'_> {
     }
 
     /// Takes one host down, or all.
-    fn add_outage(&mut self, at_ms: u64, host: Option<Target>) {
+    pub(super) fn add_outage(&mut self, at_ms: u64, host: Option<Target>) {
         let deaths = [Death::Stop, Death::Kill, Death::PowerCut];
         let how = self.pick(&deaths[..if self.has(PowerCuts) { 3 } else { 2 }]);
         let is_in_turn = host.is_none() && how == Death::Stop && self.rng.bool();

@@ -1,0 +1,63 @@
+//! The faults of a plan that has an [`Aim`].
+
+use super::{
+    super::{Death, FaultKind, Harm, RESTART, Target, Workload, features::Aim},
+    EXPIRING, Generator, KEYED,
+};
+
+impl Generator<'_> {
+    pub(super) fn add_aimed_faults(&mut self, aim: Aim) {
+        // The last third leaves the clients time to write, and the nodes to compact, upload and expire.
+        let at_ms = self.rng.u64(self.duration_ms * 2 / 3..=self.duration_ms);
+        match aim {
+            Aim::OutdatedFollower => {
+                let Some(partition) = self.partition(|_, topic| topic.name == KEYED) else { return };
+                let host = Some(Target::Follower(partition));
+                let early_ms = self.rng.u64(self.duration_ms / 20..=self.duration_ms / 5);
+                self.push(early_ms, FaultKind::BackUp, None);
+                self.push(at_ms, FaultKind::LoseDisk, host.clone()).after = Some(RESTART.to_owned());
+                self.add_outage(at_ms, host);
+            }
+            Aim::ExpiryDuringFailover => {
+                let Some(partition) = self.partition(|_, topic| topic.name == EXPIRING) else { return };
+                let kill = FaultKind::Crash { how: Death::Kill, after_writes: None };
+                for at_ms in [at_ms / 2, at_ms] {
+                    let fault = self.push(at_ms, kill.clone(), Some(Target::Leader(partition.clone())));
+                    (fault.after, fault.for_ms) = (Some("tiers.announces-deletion".to_owned()), 500);
+                }
+                // The new leader catches up within a fraction of a second.
+                self.cluster.workloads.push(Workload::Verify { pace_ms: 30 });
+            }
+            Aim::ListLossAfterOffload => {
+                let Some(partition) = self.partition(|_, topic| topic.ledger && topic.is_tiered()) else { return };
+                let host = Some(Target::Leader(partition.clone()));
+                let harm = FaultKind::Corrupt { partition, harm: Harm::SegmentList, offset: None };
+                let kill = FaultKind::Crash { how: Death::Kill, after_writes: None };
+                let at_ms = at_ms / 2;
+                self.push(at_ms, harm, host.clone()).after = Some(RESTART.to_owned());
+                self.push(at_ms, kill, host).after = Some("retention.deletes-segments".to_owned());
+            }
+            Aim::FullDiskAfterPowerCut => {
+                // Until the first checkpoint, the directory of a new log is not synced.
+                let host = Some(Target::Node(self.node_id()));
+                for at_ms in (200..1_400).step_by(150) {
+                    self.add_quota_after(RESTART, at_ms, host.clone(), 100);
+                    self.push(at_ms, FaultKind::Crash { how: Death::PowerCut, after_writes: None }, host.clone());
+                }
+            }
+            Aim::FullDiskAfterDiskLoss => {
+                self.push(self.duration_ms / 4, FaultKind::ReplaceReplicas, None);
+                // The new leaders wait until the sessions of the old ones expire, and retry whenever there is room.
+                for at_ms in (self.duration_ms / 2..self.duration_ms).step_by(150) {
+                    self.add_quota_after("tiers.leader-skips-remote-records", at_ms, None, 64);
+                }
+            }
+        }
+    }
+
+    fn add_quota_after(&mut self, mark: &str, at_ms: u64, host: Option<Target>, writes_max: u64) {
+        let (after_writes, for_ms) = (self.rng.u64(..writes_max), self.rng.u64(50..150));
+        let fault = self.push(at_ms, FaultKind::ExceedQuota { after_writes }, host);
+        (fault.after, fault.for_ms) = (Some(mark.to_owned()), for_ms);
+    }
+}
