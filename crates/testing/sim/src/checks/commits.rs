@@ -121,14 +121,12 @@ fn next_batch<'a>(replica: &'a Replica, log: &CommittedLog) -> Option<RecordBatc
     let segments = replica.segments.iter().rev();
     let batches = segments.flat_map(|segment| segment.batches.iter().rev().map(move |batch| (segment, batch)));
     let end = log.end();
-    if let Some((segment, batch)) = batches.clone().find(|(_, batch)| batch.offsets.start == end) {
+    // The source of a mirror may start inside a batch, or have compacted the next ones.
+    let starts_inside = log.is_mirrored && log.trim_requested == end;
+    let continues = |offsets: &Range<i64>| offsets.start == end || starts_inside && offsets.contains(&end);
+    if let Some((segment, batch)) = batches.clone().find(|(_, batch)| continues(&batch.offsets)) {
         return Some(segment.parse(batch));
     }
-    // The source of a mirror may start inside a batch, or have compacted the next ones.
-    let may_follow = |offsets: &Range<i64>| match offsets.start < end {
-        true => log.trim_requested == end && end < offsets.end,
-        false => log.is_compacted,
-    };
-    let candidates = batches.take_while(|(_, batch)| log.is_mirrored && may_follow(&batch.offsets));
+    let candidates = batches.take_while(|(_, batch)| log.is_mirrored && log.is_compacted && batch.offsets.start > end);
     candidates.map(|(segment, batch)| segment.parse(batch)).filter(|batch| !log.has_batch(batch.crc)).last()
 }

@@ -10,6 +10,7 @@ use protocol::{
 
 use crate::{
     clients::verifier::{FETCH, LIST_OFFSETS, Lookup, Read},
+    host::Host,
     outcome::{Check, Checked, Violation},
     world::{World, requests::answer},
 };
@@ -69,10 +70,12 @@ impl World {
     /// A record that retention should have deleted by every clock.
     fn overdue_record(&self, host: usize, log: usize) -> Option<String> {
         let (committed, start) = (&self.history.ledger.logs[log], self.replicas[log].hosts[host].checked_start);
-        let slowest = self.hosts.iter().map(|host| host.now(self.time_ns).wall).min()?;
+        // Retention ignores a forward jump for an hour, even one that corrects the clock.
+        let ignored_ms = |host: &Host| host.node.as_ref().map_or(0, |node| node.replicas.clock_ahead_ms());
+        let slowest_ms = self.hosts.iter().map(|host| host.now(self.time_ns).wall.0 - ignored_ms(host)).min()?;
         // A segment expires with its newest record.
         let newest = (start..committed.end()).map(|offset| committed.record(offset).timestamp).max()?;
-        (newest.0 + committed.retention_ms? < slowest.0).then(|| format!("offset {start} has expired"))
+        (newest.0 + committed.retention_ms? < slowest_ms).then(|| format!("offset {start} has expired"))
     }
 
     /// An index of a sealed segment that is still as the simulator left it.

@@ -322,6 +322,8 @@ impl Admin {
                     ErrorCode::NONE if answer.low_watermark >= before => {
                         log.start_acked = log.start_acked.max(answer.low_watermark);
                     }
+                    // The records were lost in an allowed way since.
+                    ErrorCode::OFFSET_OUT_OF_RANGE if before > log.high_watermark && log.losses > 0 => {}
                     code if history.may_refuse(code) => return Ok(false),
                     // A new leader may not know yet how much was committed under the last one.
                     ErrorCode::OFFSET_OUT_OF_RANGE if history.is_cluster => return Ok(false),

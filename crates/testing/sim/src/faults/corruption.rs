@@ -176,8 +176,11 @@ impl World {
         let Some(target) = self.draw_target(host, log, kind, offset) else { return };
         let Some(loss) = self.detectable_loss(host, log, &target) else { return };
         let last_copies = self.last_copies(host, log, loss.offsets.clone());
-        // Without the end of a log, its offsets are assigned again.
-        let is_allowed = last_copies.is_empty() || is_lossy && !loss.is_at_end;
+        let is_allowed = match loss.is_at_end {
+            // Without the end of a log, its offsets are assigned again, even if their records were deleted.
+            true => self.without_source(host, log, loss.offsets.clone()).is_empty(),
+            false => last_copies.is_empty() || is_lossy,
+        };
         if !is_allowed || !self.history.ledger.logs[log].keeps_salvage_exact(loss.misplaced, &last_copies) {
             return;
         }

@@ -12,12 +12,18 @@ impl World {
     /// Those of these offsets that have no source but this host, and are still needed.
     pub(super) fn last_copies(&self, host: usize, log: usize, offsets: Range<i64>) -> Vec<i64> {
         let committed = &self.history.ledger.logs[log];
+        let starts = self.lasting_hosts(log).into_iter().map(|host| self.replicas[log].hosts[host].checked_start);
+        let expired = starts.min().filter(|_| committed.retention_ms.is_some() || committed.is_mirrored).unwrap_or(0);
+        self.without_source(host, log, offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end)
+    }
+
+    /// Those of these offsets that have no source but this host, even if they were deleted.
+    pub(super) fn without_source(&self, host: usize, log: usize, offsets: Range<i64>) -> Vec<i64> {
+        let committed = &self.history.ledger.logs[log];
         let others = self.lasting_hosts(log).into_iter().filter(|other| *other != host);
         let mut sources = others.flat_map(|other| self.provided_by_host(other, log)).collect::<Vec<_>>();
         sources.extend(self.provided_by_store(log));
-        let starts = self.lasting_hosts(log).into_iter().map(|host| self.replicas[log].hosts[host].checked_start);
-        let expired = starts.min().filter(|_| committed.retention_ms.is_some() || committed.is_mirrored).unwrap_or(0);
-        let offsets = offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end.min(committed.end());
+        let offsets = offsets.start..offsets.end.min(committed.end());
         let has_source = |offset: &i64| sources.iter().any(|source| source.contains(offset));
         offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
     }
