@@ -229,6 +229,15 @@ impl ReplicaManager {
         }
     }
 
+    /// Recovers the logs that a full disk has suspended, without waiting for the next check of the free space.
+    pub fn resume_logs(&self, now: Now) {
+        for partition in self.topics.all_partitions() {
+            if let Some(effects) = partition.resume(now) {
+                self.apply_effects(&partition, effects);
+            }
+        }
+    }
+
     /// How many threads open the logs of one directory.
     #[must_use]
     pub fn recovery_threads(&self) -> usize {

@@ -113,6 +113,7 @@ impl Node {
         }
         self.replicas.save_scrub_position();
         self.replicas.delete_late(now);
+        self.replicas.resume_logs(now);
         let is_unclean = |dir: &Arc<DataDir>| dir.log_dir.clean_shutdown().is_none();
         if self.replicas.dirs.all().any(is_unclean) {
             // Marking the directory as clean must not hide a log that was never recovered.

@@ -67,17 +67,26 @@ fn a_log_reopens_after_any_rename_of_compaction_found_no_space() {
 }
 
 #[test]
-fn a_log_that_waits_for_space_prevents_a_clean_shutdown_unless_it_is_deleted() {
-    for is_deleted in [false, true] {
+fn a_shutdown_is_clean_only_if_there_is_room_to_recover_the_waiting_logs() {
+    for (has_room, is_deleted) in [(false, false), (true, false), (true, true)] {
         let node = interrupted_swap(0);
-        node.disk.fill_after(0, 0);
         assert!(needs_space(&node));
+        if has_room {
+            node.disk.fill_after(0, 0);
+        }
         if is_deleted {
             delete(&node, "t");
             assert!(node.disk.list(&node.path("t-0")).is_err());
         }
-        assert_eq!(node.node.close(node.now()).is_ok(), is_deleted);
+        assert_eq!(node.node.close(node.now()).is_ok(), has_room);
     }
+}
+
+#[test]
+fn a_log_that_a_shutdown_has_recovered_keeps_its_records() {
+    let node = interrupted_swap(0);
+    node.disk.fill_after(0, 0);
+    assert_eq!(node.restart().all_values("t", 0), ["new", "kept", "active", "unsynced"]);
 }
 
 #[test]
