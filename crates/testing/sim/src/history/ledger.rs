@@ -395,7 +395,7 @@ impl CommittedLog {
     /// offsets but their headers. A discard then either drops them all, or keeps a batch at a wrong offset.
     pub(crate) fn keeps_salvage_exact(&mut self, misplaced: Option<Range<i64>>, lost: &[i64]) -> bool {
         let misplaced =
-            misplaced.filter(|_| self.is_compacted).map(|offsets| offsets.start..offsets.end.min(self.end()));
+            misplaced.filter(|_| self.may_have_gaps()).map(|offsets| offsets.start..offsets.end.min(self.end()));
         let is_lost = |offset| lost.contains(&offset) || offset < self.end() && self.record(offset).may_be_lost;
         let is_exact = !self.misplaced.iter().chain(&misplaced).cloned().flatten().any(is_lost);
         self.misplaced.extend(misplaced.filter(|_| is_exact));
