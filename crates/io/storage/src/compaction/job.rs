@@ -64,8 +64,6 @@ pub(crate) struct JobInput {
     pub(crate) what: Cleanable,
     /// The segments to clean, oldest first, followed by those that are only read for their markers.
     pub(crate) sources: Vec<Source>,
-    /// All transactions with records in the cleaned part have their marker below this offset.
-    pub(crate) high_watermark: Offset,
     /// How much space it leaves to producers.
     pub(crate) floor: u64,
     pub(crate) epochs: EpochCheck,
@@ -176,7 +174,8 @@ impl CleanJob {
         let (mut producers, mut aborted, mut records) = (ProducerStates::default(), Vec::new(), 0);
         for source in &self.input.sources {
             self.go_on(pace, 0)?;
-            // Segments after the bound are only read for the markers of open transactions.
+            // Segments after the bound are only read for the markers of open transactions. After a restart, those may
+            // lie above the high watermark. They count anyway, because their coordinator has already decided.
             if source.base >= bound && producers.first_unstable(Offset(i64::MAX), Offset::ZERO).is_none() {
                 break;
             }
@@ -199,9 +198,6 @@ impl CleanJob {
                 digest.add(header);
                 let offsets = header.next_offset().0 - end.0;
                 end = header.next_offset();
-                if header.base_offset >= self.input.high_watermark {
-                    return Ok((aborted, records));
-                }
                 let is_control = header.attributes.is_control();
                 let marker = if is_control && header.record_count > 0 && !header.resets_producers() {
                     let marker = match chain.batch(&found)? {

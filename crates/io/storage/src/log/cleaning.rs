@@ -237,7 +237,6 @@ impl Log {
             now,
             what,
             sources: self.segments.iter().map(|segment| segment.source(self.next_of(segment))).collect(),
-            high_watermark,
             floor: self.shared.space.floor_of_compaction(),
             epochs: self.epoch_check(&(Offset::ZERO..self.end)),
             last_writes: LastWrite::all(&self.producers),

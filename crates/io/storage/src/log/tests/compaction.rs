@@ -13,7 +13,7 @@ use protocol::{
 };
 
 use super::*;
-use crate::{CleanLimits, Cleaned, compaction::offset_map::ENTRY_SIZE, producer_state::BATCHES_MAX};
+use crate::{CleanJob, CleanLimits, Cleaned, compaction::offset_map::ENTRY_SIZE, producer_state::BATCHES_MAX};
 
 /// How long tombstones are kept.
 const TOMBSTONE_MS: i64 = 1000;
@@ -41,10 +41,13 @@ pub(super) fn clean_with(
     log: &mut Log,
     at: Timestamp,
     limits: CleanLimits,
-    mut between: impl FnMut(&mut Log),
+    between: impl FnMut(&mut Log),
 ) -> Result<Option<Cleaned>, String> {
-    let end = log.end();
-    let Some(mut job) = log.clean_job(at, end, limits).map_err(|error| error.to_string())? else { return Ok(None) };
+    let job = log.clean_job(at, log.end(), limits).map_err(|error| error.to_string())?;
+    job.map_or(Ok(None), |job| run(log, job, between))
+}
+
+fn run(log: &mut Log, mut job: CleanJob, mut between: impl FnMut(&mut Log)) -> Result<Option<Cleaned>, String> {
     job.prepare(&mut |_| true).map_err(|error| error.to_string())?;
     while let Some(group) = job.next_group(&mut |_| true).map_err(|error| error.to_string())? {
         between(log);

@@ -171,3 +171,27 @@ fn a_map_that_is_too_small_takes_several_cleanings_even_in_the_middle_of_a_batch
     assert_eq!(ends, [7, 14, 21, 28, 35, 40]);
     assert_eq!(records_of(&log).iter().map(|record| record.offset).collect::<Vec<_>>(), (20..40).collect::<Vec<_>>());
 }
+
+#[test]
+fn an_aborted_record_supersedes_nothing_at_any_high_watermark_after_a_restart() {
+    for high_watermark in (0..=3).map(Offset) {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config());
+        let mut aborted = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0);
+        aborted = aborted.transactional();
+        aborted.append(NOW, Some(b"k"), Some(b"aborted"), &[]);
+        for batch in [keyed(&[("k", Some("committed"))]), aborted.build()] {
+            append(&mut log, &batch).unwrap();
+        }
+        roll(&mut log);
+        append(&mut log, &super::super::transactions::marker(7, ControlRecordType::Abort)).unwrap();
+        node.stop(log);
+
+        let mut log = node.open(config());
+        if let Some(job) = log.clean_job(NOW, high_watermark, limits(10)).unwrap() {
+            run(&mut log, job, |_| ()).unwrap().unwrap();
+        }
+        let first = log.read(Offset::ZERO, 1, log.end(), true).unwrap().unwrap().range.read().unwrap();
+        assert_eq!(BatchHeader::read(&first).unwrap().base_offset, Offset::ZERO, "at {high_watermark}");
+    }
+}
