@@ -103,6 +103,11 @@ impl Log {
             self.shared.save(Checkpoint::HighWatermark)
         });
         lowered.map_err(|error| self.shared.to_append_error(&error))?;
+        if to <= self.start && to < self.end {
+            // Nobody could compare the deleted records, so their open transactions may belong to another history.
+            let _waiting = self.begin_cut()?;
+            return self.restart(to).map_err(|error| TruncateError::from(self.interrupted(&error)));
+        }
         self.truncate_to(to)
     }
 

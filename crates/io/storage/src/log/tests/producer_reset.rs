@@ -187,3 +187,18 @@ fn truncating_committed_records_lowers_the_saved_high_watermark() {
     assert_eq!(node.open(small()).end(), Offset(11));
     assert_eq!(node.dir.as_ref().unwrap().checkpoint(Checkpoint::HighWatermark, &partition()), Some(Offset(2)));
 }
+
+#[test]
+fn a_truncation_to_the_log_start_forgets_the_transactions_of_deleted_records() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(small());
+    let mut open = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0).transactional();
+    open.append(NOW, None, Some(b"another history"), &[]);
+    for batch in [open.build(), batch(2)] {
+        append(&mut log, &batch).unwrap();
+    }
+    log.advance_start(Offset(1)).unwrap();
+    log.truncate_committed(Offset(1)).unwrap();
+    assert_eq!((log.start(), log.end()), (Offset(1), Offset(1)));
+    assert_eq!(log.producers().open_transactions().count(), 0);
+}
