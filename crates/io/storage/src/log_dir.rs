@@ -535,6 +535,16 @@ impl LogDir {
         Ok(to)
     }
 
+    /// Stops to expect the missing directories of partitions that are no longer assigned. A power cut can undo the
+    /// record of a deletion, and the partition would seem to have lost its log if it were assigned again.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn forget_unassigned(&self, is_assigned: impl Fn(&TopicPartition) -> bool) -> Result<(), DiskError> {
+        let promised: Vec<_> = self.shared.books.lock().promised.keys().cloned().collect();
+        promised.iter().filter(|partition| !is_assigned(partition)).try_for_each(|it| self.forget_promise(it))
+    }
+
     /// Stops to expect a directory that the manifest of the last run lists, but that does not exist.
     fn forget_promise(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         let is_promised = self.shared.books.lock().promised.remove(partition).is_some();

@@ -284,6 +284,10 @@ impl ReplicaManager {
                     dir.set_aside(&id, self.random.uuid());
                 }
             }
+            let is_assigned = |id: &TopicPartition| id.topic == CLUSTER_METADATA || self.assigned(image, id).is_some();
+            if let Err(error) = dir.log_dir.forget_unassigned(is_assigned) {
+                dir.log_dir.fail(&error);
+            }
         }
     }
 

@@ -493,3 +493,15 @@ fn the_metadata_log_ends_where_a_power_cut_has_left_a_gap_before_a_new_segment()
     disk.open(&first, Open::Existing).unwrap().truncate(2 * bytes.len() as u64).unwrap();
     assert_eq!(open().1.end(), Offset(2));
 }
+
+#[test]
+fn a_missing_directory_is_forgotten_only_if_its_partition_is_not_assigned() {
+    for is_assigned in [true, false] {
+        let mut node = filled(&FaultDisk::new(1), false);
+        node.disk.rename(&node.root.join("orders-0"), &node.root.join("elsewhere")).unwrap();
+        node.dir = None;
+        let dir = node.start();
+        dir.forget_unassigned(|_| is_assigned).unwrap();
+        assert_eq!(dir.open_log(&partition(), TOPIC_ID, small(), NOW).is_err(), is_assigned);
+    }
+}
