@@ -220,9 +220,15 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn shrink(plan: Plan, violation: &Violation, bug: Option<String>, file: &PathBuf) -> Result<()> {
-    let mut small = plan.shrink(violation.check, |plan| println!("shrinking: {} parts left", plan.size()));
-    small.detects = bug;
+fn shrink(mut plan: Plan, violation: &Violation, bug: Option<String>, file: &PathBuf) -> Result<()> {
+    plan.detects = bug;
+    let save = |plan: &Plan| fs::write(file, plan.to_string()).with_context(|| format!("writing {}", file.display()));
+    save(&plan)?;
+    // Each step is saved, so that an interrupted run is still useful. The last one reports a failure to do so.
+    let small = plan.shrink(violation.check, |plan| {
+        println!("shrinking: {} parts left", plan.size());
+        drop(save(plan));
+    });
     println!("group: {:?} with {}", violation.check, small.fault_kinds().join(", "));
-    fs::write(file, small.to_string()).with_context(|| format!("writing {}", file.display()))
+    save(&small)
 }
