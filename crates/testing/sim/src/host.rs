@@ -124,6 +124,8 @@ pub(crate) struct Host {
     pub(crate) is_off: bool,
     /// The process does nothing for a while.
     pub(crate) is_paused: bool,
+    /// When its disk was last replaced.
+    pub(crate) disk_changed_ns: Option<u64>,
     /// When its last pause ended.
     pub(crate) resumed_ns: u64,
     /// Its logs have been compared since its node started.
@@ -183,6 +185,7 @@ impl Host {
             is_full: false,
             is_off: false,
             is_paused: false,
+            disk_changed_ns: None,
             resumed_ns: 0,
             is_compared: false,
             to_compare: Vec::new(),

@@ -97,8 +97,12 @@ impl World {
         };
         self.note(format_args!("all disks are lost, and the cluster is restored: {found:?} {:?}", found.warnings));
         let has_lost_records = self.restores.has_lost_records;
-        let is_expected =
-            |it: &&String| it.contains("skipped") || has_lost_records && it.contains("previously lost records");
+        let expiring = self.plan.topics.iter().filter(|topic| topic.config("retention.ms").is_some());
+        let is_expected = |it: &&String| {
+            // Records can expire before they are uploaded, and before the older remote segments are deleted.
+            let has_expired = it.contains("are missing") && expiring.clone().any(|topic| it.contains(&topic.name));
+            has_expired || it.contains("skipped") || has_lost_records && it.contains("previously lost records")
+        };
         if let Some(warning) = found.warnings.iter().find(|warning| !is_expected(warning)) {
             return Err(format!("the restore warns: {warning}"));
         }

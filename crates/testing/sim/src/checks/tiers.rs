@@ -123,8 +123,11 @@ impl World {
     fn take_records(&mut self, frame: &[u8], topic: usize, partition: usize, mut position: i64) -> Result<i64, String> {
         let answer = answer::<FetchRequest<'_>>(frame, 12)?;
         let data = answer.responses.first().and_then(|topic| topic.partitions.first()).ok_or("no answer")?;
-        if data.error_code != ErrorCode::NONE {
-            return Err(format!("at {position}: {:?}", data.error_code));
+        match data.error_code {
+            ErrorCode::NONE => {}
+            // A node finds out by a read that an earlier fault of the store has invalidated its open file.
+            ErrorCode::KAFKA_STORAGE_ERROR if self.store.is_some() => return Ok(position),
+            code => return Err(format!("at {position}: {code:?}")),
         }
         let mut rest = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
         while let Ok(Some((batch, behind))) = next_batch(rest) {

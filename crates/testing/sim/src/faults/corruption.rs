@@ -153,10 +153,13 @@ impl World {
         // A paused node does not notice that its tail gets older.
         let running_ns = if one.is_paused { now_ns } else { one.resumed_ns };
         let is_being_sent = self.may_hold_verified_records(host, log);
+        // A node cannot tell an old disk from one that Kafka has used since, so it may ignore its checksums there.
+        let disk_changed_ns = one.disk_changed_ns;
         move |batch| {
+            let has_checksums = Some(batch.written_ns) > disk_changed_ns;
             let is_verified =
                 batch.written_ns < started_ns || batch.written_ns.max(running_ns) + VERIFIED_AFTER_NS <= now_ns;
-            batch.is_intact() && batch.offsets.end <= recovery_point && is_verified && !is_being_sent
+            batch.is_intact() && batch.offsets.end <= recovery_point && has_checksums && is_verified && !is_being_sent
         }
     }
 

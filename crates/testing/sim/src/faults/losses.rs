@@ -93,7 +93,9 @@ impl World {
         let partitions = self.history.topics.iter().enumerate().flat_map(|(i, topic)| {
             topic.partitions.iter().enumerate().filter_map(move |(p, log)| Some(((i, p), log.held(host)?)))
         });
-        let (held, is_corrupt) = (partitions.collect(), self.replicas.iter().any(|log| log.hosts[host].was_corrupted));
+        let held = partitions.collect();
+        let is_corrupt =
+            self.history.a_log_lost_its_end || self.replicas.iter().any(|log| log.hosts[host].was_corrupted);
         self.hosts[host].backup = Some(Backup { disk: self.hosts[host].disk.fork(), held, is_corrupt });
     }
 
@@ -127,7 +129,7 @@ impl World {
             }
         };
         self.hosts[host].disk.kill();
-        self.hosts[host].has_other_disk = true;
+        (self.hosts[host].has_other_disk, self.hosts[host].disk_changed_ns) = (true, Some(self.time_ns));
     }
 
     /// The disk of a node that is about to start is gone, if the others have enough.

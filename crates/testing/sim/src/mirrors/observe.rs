@@ -102,7 +102,11 @@ impl Regions {
             end: committed.map_or(leader.log_end().0, CommittedLog::end),
         };
         let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
-        let stored = committed.map_or_else(|| self.read(&leader, from), |log| self.read_committed(log, from))?;
+        let stored = match committed.map_or_else(|| self.read(&leader, from), |log| self.read_committed(log, from)) {
+            // The node has yet to take the partitions of a failed directory offline.
+            Err(_) if committed.is_none() && world.hosts[host].a_disk_failed => return Ok(()),
+            stored => stored?,
+        };
         let Term { id: (epoch, _), start, high_watermark, end, .. } = term;
         let line = format_args!("host {host} leads {TOPIC}-{partition} in {epoch}: {start}..{high_watermark}..{end}");
         self.note(side, line);

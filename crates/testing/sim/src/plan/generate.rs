@@ -225,7 +225,8 @@ impl Generator<'_> {
             self.add_ledger_clients();
         }
         if self.has(Quotas) {
-            let quotas = [("producer_byte_rate", [2_000, 10_000]), ("consumer_byte_rate", [5_000, 20_000])];
+            // A consumer has to catch up with two producers in the time that a cluster gets to recover.
+            let quotas = [("producer_byte_rate", [2_000, 6_000]), ("consumer_byte_rate", [6_000, 20_000])];
             self.cluster.quotas = quotas.map(|(name, rates)| (name.to_owned(), self.pick(&rates))).into();
         }
     }
