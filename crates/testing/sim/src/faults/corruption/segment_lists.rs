@@ -65,7 +65,11 @@ impl World {
         let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
-        if segments.iter().any(|segment| replica.faults_of(segment).is_harmed()) {
+        // Nothing else tells the only replica of a compacted log that a deleted segment is no gap of compaction.
+        let is_lost = |offset| committed.record(offset).may_be_lost && !committed.may_be_skipped(offset);
+        let hides_loss =
+            committed.is_compacted && !self.topic_of(log).is_replicated && (0..committed.end()).any(is_lost);
+        if hides_loss || segments.iter().any(|segment| replica.faults_of(segment).is_harmed()) {
             return None;
         }
         let recovery_point = replica.saved_recovery_point(&self.hosts[host].disk, committed);
