@@ -306,6 +306,12 @@ impl ProducerStates {
         }
     }
 
+    /// Takes over the unreplicated markers below `end` from an `earlier` state of the same log. No file has them.
+    pub(crate) fn recall_decided(&mut self, earlier: &Self, end: Offset) {
+        let decided = earlier.decided.iter().map(|(start, marker)| (*start, *marker));
+        self.decided.extend(decided.filter(|(_, marker)| *marker < end));
+    }
+
     /// The transactions without a marker, the oldest first: the start and the producer of each.
     pub fn open_transactions(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
         self.open.iter().map(|(start, producer_id)| (*start, *producer_id))

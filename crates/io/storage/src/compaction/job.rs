@@ -174,8 +174,7 @@ impl CleanJob {
         let (mut producers, mut aborted, mut records) = (ProducerStates::default(), Vec::new(), 0);
         for source in &self.input.sources {
             self.go_on(pace, 0)?;
-            // Segments after the bound are only read for the markers of open transactions. After a restart, those may
-            // lie above the high watermark. They count anyway, because their coordinator has already decided.
+            // Segments after the bound are only read for the markers of open transactions.
             if source.base >= bound && producers.first_unstable(Offset(i64::MAX), Offset::ZERO).is_none() {
                 break;
             }

@@ -31,6 +31,9 @@ pub(super) struct CleaningState {
     pub(super) first_dirty: Offset,
     /// How far the logs were compacted that this one was copied from.
     pub(super) source_cleaned: Offset,
+    /// The end of the log when its producer state was last loaded. That state does not tell which earlier markers are
+    /// unreplicated, and a mirror can replace such a marker with the opposite one.
+    pub(super) loaded_end: Offset,
     /// Repairs hold weak references, so they are canceled when another log takes the place of this one.
     pub(super) alive: Arc<()>,
 }
@@ -166,7 +169,8 @@ impl Log {
         now: Timestamp,
         high_watermark: Offset,
     ) -> Result<Offset, DiskError> {
-        let stable = self.last_stable_offset(high_watermark);
+        let is_replicated = high_watermark >= self.cleaning.loaded_end.min(self.end);
+        let stable = if is_replicated { self.last_stable_offset(high_watermark) } else { self.start };
         let lag = self.config.min_compaction_lag_ms;
         for at in 0..self.segments.len() {
             let segment = &self.segments[at];

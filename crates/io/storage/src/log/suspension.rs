@@ -40,6 +40,7 @@ impl Log {
     /// Replaces a suspended log by the recovered one, and keeps the state that no file has.
     pub(crate) fn resume_as(&mut self, recovered: Self) {
         let old = mem::replace(self, recovered);
+        self.producers.recall_decided(&old.producers, self.end);
         self.note_purged(old.purged.min(self.end));
         (self.verifications, self.rejected_first_batches, self.moving) =
             (old.verifications, old.rejected_first_batches, old.moving);

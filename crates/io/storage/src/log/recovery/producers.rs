@@ -74,6 +74,7 @@ impl Log {
         });
         // This is all that the log knew before it was truncated, or lost its end.
         let known = std::mem::replace(&mut self.producers, states);
+        self.cleaning.loaded_end = self.end;
         self.producers.recall_earlier_batches(&before_loss.map_or(known, |own| own.producers));
         let at_stored_end = self.replay_producers(from.max(first), stored_end)?;
         if usable && from >= stored_end {

@@ -173,18 +173,19 @@ fn a_map_that_is_too_small_takes_several_cleanings_even_in_the_middle_of_a_batch
 }
 
 #[test]
-fn an_aborted_record_supersedes_nothing_at_any_high_watermark_after_a_restart() {
-    for high_watermark in (0..=3).map(Offset) {
+fn only_a_replicated_commit_supersedes_a_record_after_a_restart() {
+    use ControlRecordType::{Abort, Commit};
+    for (high_watermark, outcome) in (0..=3).flat_map(|offset| [(Offset(offset), Abort), (Offset(offset), Commit)]) {
         let mut node = Node::new(&FaultDisk::new(1));
         let mut log = node.open(config());
-        let mut aborted = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0);
-        aborted = aborted.transactional();
-        aborted.append(NOW, Some(b"k"), Some(b"aborted"), &[]);
-        for batch in [keyed(&[("k", Some("committed"))]), aborted.build()] {
+        let mut second = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0);
+        second = second.transactional();
+        second.append(NOW, Some(b"k"), Some(b"second"), &[]);
+        for batch in [keyed(&[("k", Some("first"))]), second.build()] {
             append(&mut log, &batch).unwrap();
         }
         roll(&mut log);
-        append(&mut log, &super::super::transactions::marker(7, ControlRecordType::Abort)).unwrap();
+        append(&mut log, &super::super::transactions::marker(7, outcome)).unwrap();
         node.stop(log);
 
         let mut log = node.open(config());
@@ -192,6 +193,7 @@ fn an_aborted_record_supersedes_nothing_at_any_high_watermark_after_a_restart() 
             run(&mut log, job, |_| ()).unwrap().unwrap();
         }
         let first = log.read(Offset::ZERO, 1, log.end(), true).unwrap().unwrap().range.read().unwrap();
-        assert_eq!(BatchHeader::read(&first).unwrap().base_offset, Offset::ZERO, "at {high_watermark}");
+        let is_superseded = BatchHeader::read(&first).unwrap().base_offset > Offset::ZERO;
+        assert_eq!(is_superseded, outcome == Commit && high_watermark == log.end(), "{outcome:?} {high_watermark}");
     }
 }
