@@ -113,12 +113,21 @@ fn epoch_at(epochs: Epochs<'_>, offset: Offset) -> Option<LeaderEpoch> {
     after.checked_sub(1).map(|last| epochs[last].0).filter(|epoch| *epoch != LeaderEpoch::NONE)
 }
 
+/// Epochs only grow, so this is the lowest one that `offset` can have.
+fn last_known_epoch(epochs: Epochs<'_>, offset: Offset) -> Option<LeaderEpoch> {
+    let earlier = epochs.iter().take_while(|(_, start)| *start <= offset);
+    earlier.map(|(epoch, _)| *epoch).max().filter(|epoch| *epoch != LeaderEpoch::NONE)
+}
+
 impl Copy {
     /// Whether it has the record at `offset` of a log with these epochs.
     #[must_use]
     pub fn serves(&self, epochs: Epochs<'_>, offset: Offset) -> bool {
         // A log that had to rebuild its epochs knows only those of the segments on its disk.
-        let is_same = || epoch_at(epochs, offset).is_none_or(|epoch| epoch_at(&self.epochs, offset) == Some(epoch));
+        let is_same = || {
+            let own = epoch_at(&self.epochs, offset);
+            epoch_at(epochs, offset).map_or_else(|| own >= last_known_epoch(epochs, offset), |epoch| own == Some(epoch))
+        };
         let is_complete = match self.state {
             State::Copied => true,
             State::Copying => protocol::bugs::on("incomplete-copies-count"),
@@ -454,12 +463,14 @@ impl Copies {
     }
 
     /// The copy that has the record at `offset` of a log with these epochs. Of several, the one that reaches furthest.
+    /// Where the log's epoch is unknown, a later leader's copy wins.
     #[must_use]
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let serving = self.around(offset).filter(|copy| copy.serves(epochs, offset));
         let serving = serving.map(|copy| Serving { copy, until: copy.agrees_until(epochs, offset) });
         serving.max_by_key(|Serving { copy, until }| {
-            (!self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
+            let epoch = epoch_at(&copy.epochs, offset);
+            (epoch, !self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
         })
     }
 

@@ -210,3 +210,15 @@ proptest::proptest! {
         assert_eq!(found, expected.collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn a_replaced_leader_s_copy_does_not_serve_where_the_epochs_are_unknown() {
+    let mut copies = Copies::default();
+    for (id, offsets, epoch) in [(1, 100..300, 4), (2, 100..200, 5)] {
+        assert!(replay(&mut copies, Record::Began(copy(id, offsets, &[(epoch, 100)]))));
+        assert!(replay(&mut copies, change(id, Some(State::Copied))));
+    }
+    let epochs = |known| [(LeaderEpoch(known), Offset(100)), (LeaderEpoch::NONE, Offset(150))];
+    assert_eq!([160, 260].map(|offset| serving(&copies, &epochs(5), offset)), [Some(2), None]);
+    assert_eq!(serving(&copies, &epochs(4), 160), Some(2));
+}
