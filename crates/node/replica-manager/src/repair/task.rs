@@ -43,6 +43,9 @@ pub(super) struct Task {
     pub(super) due: Monotonic,
     /// How many rounds have ended since the sources last changed.
     rounds: u32,
+    /// Whether a repeated round has left work. New work then waits too, or a persistent failure that reports itself
+    /// would keep the worker busy.
+    keeps_failing: bool,
     /// For the next round.
     work: Option<Work>,
     /// Offsets that an operator has given up, and that are still lost. They arrive one range at a time, and an
@@ -114,14 +117,14 @@ impl From<AppendError> for Pause {
 impl Task {
     pub(super) fn new(partition: Arc<Partition>) -> Self {
         let (due, sources) = (Monotonic::default(), Sources::default());
-        Self { partition, due, rounds: 0, work: None, discards: Vec::new(), sources, round: None }
+        Self { partition, due, rounds: 0, keeps_failing: false, work: None, discards: Vec::new(), sources, round: None }
     }
 
     pub(super) fn add(&mut self, more: Work) {
         let work = self.work.get_or_insert_default();
         work.suspects.extend(more.suspects);
         work.discards.extend(more.discards);
-        if !self.is_running() {
+        if !self.is_running() && !self.keeps_failing {
             self.due = Monotonic::default();
         }
     }
@@ -511,8 +514,8 @@ impl Task {
         replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&missing));
 
         let has_work = partition.with_log(|log| Ok(log.needs_repair() || log.needs_reindex())).unwrap_or(false);
-        // New work waits too after a failure, or a persistent one would keep the worker busy.
-        let is_urgent = self.work.is_some() && (!round.is_incomplete || self.rounds == 0);
+        self.keeps_failing = round.is_incomplete && self.rounds > 0;
+        let is_urgent = self.work.is_some() && !self.keeps_failing;
         let backoff = if is_lost { LOST_BACKOFF } else { BACKOFF };
         self.due = if is_urgent { cx.now.mono } else { cx.now.mono.plus_ms(backoff.delay_ms(self.rounds)) };
         self.rounds = self.rounds.saturating_add(1);
