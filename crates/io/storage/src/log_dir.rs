@@ -536,13 +536,18 @@ impl LogDir {
     }
 
     /// Stops to expect the missing directories of partitions that are no longer assigned. A power cut can undo the
-    /// record of a deletion, and the partition would seem to have lost its log if it were assigned again.
+    /// record of a deletion, and the partition would seem to have lost its log if it were assigned again. Returns them.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn forget_unassigned(&self, is_assigned: impl Fn(&TopicPartition) -> bool) -> Result<(), DiskError> {
-        let promised: Vec<_> = self.shared.books.lock().promised.keys().cloned().collect();
-        promised.iter().filter(|partition| !is_assigned(partition)).try_for_each(|it| self.forget_promise(it))
+    pub fn forget_unassigned(
+        &self,
+        is_assigned: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, DiskError> {
+        let mut missing: Vec<_> = self.shared.books.lock().promised.keys().cloned().collect();
+        missing.retain(|partition| !is_assigned(partition));
+        missing.iter().try_for_each(|partition| self.forget_promise(partition))?;
+        Ok(missing)
     }
 
     /// Stops to expect a directory that the manifest of the last run lists, but that does not exist.

@@ -285,8 +285,11 @@ impl ReplicaManager {
                 }
             }
             let is_assigned = |id: &TopicPartition| id.topic == CLUSTER_METADATA || self.assigned(image, id).is_some();
-            if let Err(error) = dir.log_dir.forget_unassigned(is_assigned) {
-                dir.log_dir.fail(&error);
+            match dir.log_dir.forget_unassigned(is_assigned) {
+                Ok(missing) => missing.iter().for_each(|partition| {
+                    tracing::info!(target: LOG_TARGET, %partition, "a missing replica is no longer assigned here");
+                }),
+                Err(error) => _ = dir.log_dir.fail(&error),
             }
         }
     }
