@@ -103,7 +103,7 @@ impl Log {
             self.shared.save(Checkpoint::HighWatermark)
         });
         lowered.map_err(|error| self.shared.to_append_error(&error))?;
-        if to <= self.start && to < self.end {
+        if to <= self.start && to < self.end && self.config.tiers.is_none() {
             // Nobody could compare the deleted records, so their open transactions may belong to another history.
             let _waiting = self.begin_cut()?;
             return self.restart(to).map_err(|error| TruncateError::from(self.interrupted(&error)));
