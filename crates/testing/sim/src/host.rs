@@ -124,6 +124,7 @@ pub(crate) struct Host {
     pub(crate) is_off: bool,
     /// The process does nothing for a while.
     pub(crate) is_paused: bool,
+    pub(crate) has_lost_an_end: bool,
     /// When its disk was last replaced.
     pub(crate) disk_changed_ns: Option<u64>,
     /// When its last pause ended.
@@ -185,6 +186,7 @@ impl Host {
             is_full: false,
             is_off: false,
             is_paused: false,
+            has_lost_an_end: false,
             disk_changed_ns: None,
             resumed_ns: 0,
             is_compared: false,

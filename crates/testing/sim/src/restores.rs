@@ -34,6 +34,16 @@ const LOST_CONFIGS: [&str; 3] = ["milena.durability", "internal.segment.bytes", 
 pub(crate) struct Restores {
     /// Whether there was one. The store may then have a copy of lost records, which was not listed yet.
     pub(crate) has_lost_records: bool,
+    /// By partition: the offset below which its records had expired when the ledger ended.
+    expired: Vec<(String, i64)>,
+}
+
+impl Restores {
+    /// Records can expire before they are uploaded, and before the older remote segments are deleted.
+    fn is_gap_expired(&self, warning: &str) -> bool {
+        let gap_end = warning.split_once(" are missing").and_then(|(gap, _)| gap.rsplit(' ').next()?.parse().ok());
+        self.expired.iter().any(|(name, end)| warning.contains(name) && gap_end.is_some_and(|gap: i64| gap <= *end))
+    }
 }
 
 impl World {
@@ -51,7 +61,13 @@ impl World {
         Ok(())
     }
 
+    fn note_expired(&mut self) {
+        let expiring = self.history.ledger.logs.iter().filter(|log| log.retention_ms.is_some());
+        self.restores.expired.extend(expiring.map(|log| (log.dir_name.clone(), log.trim_requested)));
+    }
+
     fn lose_records(&mut self) {
+        self.note_expired();
         self.restores.has_lost_records = true;
         self.history.start_over();
         self.plan.workloads.retain(|workload| matches!(workload, Workload::Transact { .. } | Workload::Audit { .. }));
@@ -97,11 +113,11 @@ impl World {
         };
         self.note(format_args!("all disks are lost, and the cluster is restored: {found:?} {:?}", found.warnings));
         let has_lost_records = self.restores.has_lost_records;
-        let expiring = self.plan.topics.iter().filter(|topic| topic.config("retention.ms").is_some());
+        self.note_expired();
         let is_expected = |it: &&String| {
-            // Records can expire before they are uploaded, and before the older remote segments are deleted.
-            let has_expired = it.contains("are missing") && expiring.clone().any(|topic| it.contains(&topic.name));
-            has_expired || it.contains("skipped") || has_lost_records && it.contains("previously lost records")
+            self.restores.is_gap_expired(it)
+                || it.contains("skipped")
+                || has_lost_records && it.contains("previously lost records")
         };
         if let Some(warning) = found.warnings.iter().find(|warning| !is_expected(warning)) {
             return Err(format!("the restore warns: {warning}"));

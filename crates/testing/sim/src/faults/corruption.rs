@@ -145,7 +145,7 @@ impl World {
     }
 
     /// Tells which batches of a replica may be corrupted. See the [module](self).
-    fn may_corrupt(&self, host: usize, log: usize) -> impl Fn(&Batch) -> bool + use<> {
+    fn may_corrupt(&self, host: usize, log: usize, harm: Harm) -> impl Fn(&Batch) -> bool + use<> {
         let (one, now_ns) = (&self.hosts[host], self.time_ns);
         let recovery_point =
             self.replicas[log].hosts[host].saved_recovery_point(&one.disk, &self.history.ledger.logs[log]);
@@ -153,8 +153,8 @@ impl World {
         // A paused node does not notice that its tail gets older.
         let running_ns = if one.is_paused { now_ns } else { one.resumed_ns };
         let is_being_sent = self.may_hold_verified_records(host, log);
-        // A node cannot tell an old disk from one that Kafka has used since, so it may ignore its checksums there.
-        let disk_changed_ns = one.disk_changed_ns;
+        // A node cannot tell an old disk from one that Kafka has used since, so it may ignore `milena.segments` there.
+        let disk_changed_ns = one.disk_changed_ns.filter(|_| harm != Harm::Payload);
         move |batch| {
             let has_checksums = Some(batch.written_ns) > disk_changed_ns;
             let is_verified =
@@ -201,7 +201,7 @@ impl World {
     }
 
     fn draw_target(&mut self, host: usize, log: usize, kind: Harm, offset: Option<i64>) -> Option<Target> {
-        let (may_corrupt, replica) = (self.may_corrupt(host, log), &self.replicas[log].hosts[host]);
+        let (may_corrupt, replica) = (self.may_corrupt(host, log, kind), &self.replicas[log].hosts[host]);
         let spares_last = matches!(kind, Harm::TruncateSegment | Harm::DeleteSegment | Harm::DeleteSegmentFiles);
         let segments = replica.segments.iter().take(replica.segments.len().saturating_sub(spares_last.into()));
         let batches = segments.enumerate().flat_map(|(i, one)| one.batches.iter().map(move |it| (i, it)));
@@ -232,7 +232,7 @@ impl World {
     }
 
     fn corrupt_index(&mut self, host: usize, log: usize, dir: &Path) {
-        let (may_corrupt, disk) = (self.may_corrupt(host, log), self.hosts[host].disk.clone());
+        let (may_corrupt, disk) = (self.may_corrupt(host, log, Harm::Index), self.hosts[host].disk.clone());
         let segments = &self.replicas[log].hosts[host].segments;
         // A running node has the indexes of the active segment in memory.
         let segments = segments.iter().rev().skip(usize::from(self.hosts[host].node.is_some()));

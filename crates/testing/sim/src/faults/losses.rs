@@ -95,7 +95,7 @@ impl World {
         });
         let held = partitions.collect();
         let is_corrupt =
-            self.history.a_log_lost_its_end || self.replicas.iter().any(|log| log.hosts[host].was_corrupted);
+            self.hosts[host].has_lost_an_end || self.replicas.iter().any(|log| log.hosts[host].was_corrupted);
         self.hosts[host].backup = Some(Backup { disk: self.hosts[host].disk.fork(), held, is_corrupt });
     }
 

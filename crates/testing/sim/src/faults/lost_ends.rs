@@ -28,7 +28,7 @@ impl World {
                 let backup =
                     backup.filter(|_| !self.plan.topic(&self.history.topics[i].name).is_some_and(Topic::is_compacted));
                 if let Some(what) = self.lose_end(host, &dir, backup).expect("the disk works") {
-                    self.history.a_log_lost_its_end = true;
+                    (self.history.a_log_lost_its_end, self.hosts[host].has_lost_an_end) = (true, true);
                     self.history.topics[i].survives_rack_loss = false;
                     self.count(what);
                     self.note(format_args!("host {host}, {}: {what}", dir.display()));

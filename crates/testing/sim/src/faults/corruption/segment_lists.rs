@@ -6,7 +6,7 @@
 use std::{ops::Range, path::Path};
 
 use super::draw_small_harm;
-use crate::{segments::Segment, world::World};
+use crate::{plan::Harm, segments::Segment, world::World};
 
 pub(super) const LIST: &str = "milena.segments";
 
@@ -62,7 +62,7 @@ impl World {
 
     /// The offsets of some consecutive segments, often the oldest. `None` if the replica must keep its list.
     fn draw_deleted_segments(&mut self, host: usize, log: usize) -> Option<Range<i64>> {
-        let (may_corrupt, committed) = (self.may_corrupt(host, log), &self.history.ledger.logs[log]);
+        let (may_corrupt, committed) = (self.may_corrupt(host, log, Harm::SegmentList), &self.history.ledger.logs[log]);
         let replica = &self.replicas[log].hosts[host];
         let segments = &replica.segments;
         // Nothing else tells the only replica of a compacted log that a deleted segment is no gap of compaction.
