@@ -63,7 +63,8 @@ impl fmt::Display for Coverage {
         self.marks.iter().try_for_each(|(mark, seeds)| writeln!(f, "{seeds:>8}  {mark}"))?;
         let reached = self.marks.len() - self.unreached_marks().count();
         let (combined, all) = (self.pairs.len(), pairs(&self.features).count());
-        write!(f, "reached {reached} of {} marks, and {combined} of {all} pairs of features", self.marks.len())
+        let (marks, features) = (self.marks.len(), self.features.len());
+        write!(f, "reached {reached} of {marks} marks, and {combined} of {all} pairs of the {features} features drawn")
     }
 }
 

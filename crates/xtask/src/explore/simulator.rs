@@ -30,7 +30,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 #[group(id = "simulator")]
 pub(super) struct Options {
     /// End the simulator's part after so many seeds
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) seeds: Option<u64>,
     /// Features that every plan has, separated by commas; `sim --help` lists them
     #[arg(long, alias = "modes", value_name = "FEATURES")]
@@ -69,7 +69,7 @@ pub(super) fn run(options: &Options, time: Option<Duration>, failures: &mut Fail
     let next_seed = || {
         let index = started.fetch_add(1, Ordering::Relaxed);
         let has_time = time.is_none_or(|time| begin.elapsed() < time);
-        (has_time && options.seeds.is_none_or(|seeds| index < seeds)).then_some(first + index)
+        (has_time && options.seeds.is_none_or(|seeds| index < seeds)).then(|| first.checked_add(index)).flatten()
     };
     let (mut coverage, mut seeds, mut failed) = (Coverage::of_source()?, 0, 0);
     let progress = |seeds, failed| {
