@@ -6,7 +6,7 @@ use protocol::records::HEADER_SIZE;
 
 use super::{BASE_OFFSET, Change, SegmentFaults, Target, hole_around, offsets_of};
 use crate::{
-    segments::{Batch, overlap},
+    segments::{Batch, Replica, overlap},
     world::World,
 };
 
@@ -31,7 +31,11 @@ impl World {
         let is_at_end = replica.intact().all(|batch| batch.offsets.start < offsets.end);
         let is_alone = !self.topic_of(log).is_replicated;
         let is_unlisted_and_compacted = replica.lacks_checksums() && committed.is_compacted;
+        let has_bad_end = |other: &Replica| other.segments.last().is_some_and(|last| !last.is_readable());
+        let may_be_last_writer = self.lasting_hosts(log).len() < 3 || self.replicas[log].hosts.iter().any(has_bad_end);
         match target.change {
+            // A real kernel would rewrite the page or fail, but the simulated one lets appends vanish in it.
+            Change::BadSectors(_) if may_be_last_writer && target.segment + 1 == replica.segments.len() => None,
             // The only replica stays offline until its disk can be read: recovery may truncate what it cannot read.
             Change::BadSectors(_) if is_alone => None,
             // Nothing tells the only replica whether compaction has left that gap.
