@@ -137,6 +137,8 @@ impl World {
         self.note(format_args!("fault on the hosts {hosts:?}: {fault:?}"));
         self.faults = self.streams.stream(format_args!("{fault:?}"));
         let for_ns = fault.for_ms * MS;
+        let counted = |world: &Self| world.summary.happened.values().sum::<u64>();
+        let counted_before = counted(self);
         let mut each = |inject: &dyn Fn(&mut Self, usize)| hosts.iter().for_each(|host| inject(self, *host));
         match &fault.kind {
             FaultKind::Crash { how, after_writes } => self.crash(hosts, *how, *after_writes, for_ns)?,
@@ -169,13 +171,20 @@ impl World {
             FaultKind::ReplaceReplicas => self.replace_replicas().or_fail(Check::Restore)?,
             FaultKind::CutMirror => self.border.cuts.push(for_ns),
         }
+        if fault.kind.may_be_skipped() && counted(self) == counted_before {
+            self.note(format_args!("skipped that fault: it is impossible now, or no system could survive it"));
+            self.count("faults skipped");
+        }
         Ok(())
     }
 
     /// Ends every fault that still lasts.
     pub(crate) fn end_faults(&mut self) -> Result<(), Violation> {
         self.note(format_args!("the faults end"));
-        self.count_many("faults whose marks were not reached", self.agenda.armed.len() as u64);
+        for (fault, _) in self.agenda.armed.clone() {
+            self.note(format_args!("still waiting for {:?}: {fault:?}", fault.trigger().unwrap_or_default()));
+            self.count("faults that waited in vain for a mark or a restart");
+        }
         (self.is_ending, self.work, self.outage) = (true, Operators::default(), Outage::default());
         self.finish_balancing();
         self.mend_store();

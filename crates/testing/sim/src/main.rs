@@ -1,8 +1,13 @@
 //! Runs the simulator: one seed or plan to study it, or many seeds to find one that fails.
 
-use std::{fs, ops::Range, path::PathBuf};
+use std::{
+    fs,
+    io::{self, Write},
+    ops::Range,
+    path::PathBuf,
+};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 use milena_sim::{Constraints, Feature, NODES_MAX, Plan, Summary, Violation, replay, run};
 use protocol::bugs;
@@ -184,7 +189,8 @@ fn main() -> Result<()> {
         };
         let features = features.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         if args.print {
-            println!("# Seed {seed}: {features}\n{plan}");
+            let title = if written.is_some() { String::new() } else { format!("# Seed {seed}: {features}\n") };
+            writeln!(io::stdout(), "{title}{plan}")?;
             continue;
         }
         if only_seed.is_some() && written.is_none() {
@@ -199,7 +205,7 @@ fn main() -> Result<()> {
                 println!("seed {seed} fails {violation}");
                 failed.push(seed);
                 if let Some(file) = &args.shrink {
-                    shrink(plan, &violation, args.bug.clone(), file)?;
+                    shrink(plan, &violation, args.bug.clone().filter(|_| bugs::was_reached()), file)?;
                 }
                 if !args.keep_going {
                     break;
@@ -215,7 +221,14 @@ fn main() -> Result<()> {
         total.marks.iter().for_each(|(mark, count)| println!("{count:>8} mark {mark}"));
         println!("{passed} passed, {} failed; digest {:016x}", failed.len(), total.digest);
     }
-    ensure!(failed.is_empty(), "these seeds fail: {failed:?}; to replay one, use --seed and --verbose");
+    ensure!(
+        failed.is_empty(),
+        "these seeds fail: {failed:?}; to replay one, repeat the command with --seed and --verbose"
+    );
+    let mut expected = written.iter().filter(|_| !args.print).flat_map(|plan| &plan.reaches);
+    if let Some(mark) = expected.find(|mark| !total.marks.contains_key(mark.as_str())) {
+        bail!("no run has reached {mark}; try more schedules with --seeds");
+    }
     ensure!(args.bug.is_none() || bugs::was_reached(), "no run has reached this bug switch; is its name right?");
     Ok(())
 }
@@ -230,5 +243,7 @@ fn shrink(mut plan: Plan, violation: &Violation, bug: Option<String>, file: &Pat
         drop(save(plan));
     });
     println!("group: {:?} with {}", violation.check, small.fault_kinds().join(", "));
-    save(&small)
+    save(&small)?;
+    println!("wrote {}", file.display());
+    Ok(())
 }

@@ -205,6 +205,16 @@ impl FaultKind {
         matches!(self, Self::Crash { how: Death::PowerCut, .. } | Self::FailDir | Self::ReplaceDisk)
     }
 
+    /// Whether it destroys data, and is counted only if it was allowed to.
+    pub(crate) fn may_be_skipped(&self) -> bool {
+        use FaultKind::*;
+        self.corrupts_replicas() || matches!(self, LoseDisk | LoseLogEnds | CorruptMetadata | Restore | ReplaceReplicas)
+    }
+
+    pub(super) fn corrupts_replicas(&self) -> bool {
+        matches!(self, Self::Corrupt { .. } | Self::DestroyBatch { .. })
+    }
+
     fn needs_stopped_node(&self) -> bool {
         matches!(
             self,

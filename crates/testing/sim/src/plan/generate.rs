@@ -171,7 +171,7 @@ impl Generator<'_> {
     /// A pace at which a client does a few dozen operations while the faults last.
     fn pace_ms(&mut self) -> u64 {
         let operations = if self.hosts() == 1 { [25, 60, 120] } else { [15, 30, 60] };
-        (2 * self.duration_ms / self.pick(&operations)).max(1)
+        2 * self.duration_ms.max(1_500) / self.pick(&operations)
     }
 
     fn add(&mut self, workload: impl FnOnce(u64) -> Workload) {

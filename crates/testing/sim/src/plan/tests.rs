@@ -64,6 +64,7 @@ fn a_mistake_in_a_plan_is_named() {
         (r#"fault = "pause", for_ms = 1"#, "unknown field `for_ms`"),
         (r#"fault = "pause", host = "rack 7""#, "the plan has no rack 7"),
         (r#"fault = "pause", delay-ms = 1"#, "`delay-ms` needs `after`"),
+        (r#"fault = "pause", after = "repiar.""#, "`after` needs `restart`, or one of"),
         (r#"fault = "cut-mirror""#, "the plan has no mirror"),
         (r#"fault = "corrupt", partition = "orders-0", harm = "zeros""#, "orders needs `ledger = true`"),
     ] {

@@ -4,7 +4,7 @@ use std::{fmt::Display, str::FromStr};
 
 use toml::{Table, Value};
 
-use super::{Cluster, Fault, FaultKind, NODES_MAX, PartitionName, Plan, RemoteStore, Target, Topic, Workload};
+use super::{Cluster, Fault, FaultKind, NODES_MAX, PartitionName, Plan, RESTART, RemoteStore, Target, Topic, Workload};
 use crate::mirrors;
 
 /// A clock runs at half its speed at least, and half as fast again at most.
@@ -12,6 +12,29 @@ const DRIFT_PPM_MAX: i64 = 500_000;
 
 /// The fields that every kind of fault has.
 const FAULT_FIELDS: [&str; 5] = ["at-ms", "after", "delay-ms", "host", "for-ms"];
+
+/// The parts of the marks before their dots.
+const MARK_AREAS: [&str; 16] = [
+    "compaction",
+    "controller",
+    "coordinator",
+    "dirs",
+    "files",
+    "lost-end",
+    "mirror",
+    "quorum",
+    "recovery",
+    "repair",
+    "replication",
+    "retention",
+    "share",
+    "space",
+    "tiers",
+    "transaction",
+];
+
+/// With their defaults, no batch is old enough to be corrupted, and no scrub finds it before the run ends.
+const CORRUPTION_CONFIGS: [&str; 2] = ["log.flush.offset.checkpoint.interval.ms", "milena.scrub.interval.ms"];
 
 /// Why a text is not a plan.
 #[derive(Debug, thiserror::Error)]
@@ -125,6 +148,10 @@ impl Cluster {
     fn validate_fault(&self, fault: &Fault) -> Validation {
         use FaultKind::*;
         needs(fault.delay_ms == 0 || fault.trigger().is_some(), "`delay-ms`", "`after`")?;
+        if let Some(mark) = fault.after.as_deref().filter(|mark| *mark != RESTART) {
+            let is_known = mark.split_once('.').is_some_and(|(area, _)| MARK_AREAS.contains(&area));
+            needs(is_known, "`after`", format_args!("`{RESTART}`, or one of {MARK_AREAS:?} and a dot"))?;
+        }
         match &fault.host {
             Some(Target::Node(id)) => self.has_node(*id)?,
             Some(Target::Leader(partition) | Target::Follower(partition)) => self.has_partition(partition, false)?,
@@ -135,7 +162,9 @@ impl Cluster {
         }
         match &fault.kind {
             Corrupt { partition, .. } | BackUpReplica { partition } | DestroyBatch { partition, .. } => {
-                self.has_partition(partition, true)
+                self.has_partition(partition, true)?;
+                let mut missing = CORRUPTION_CONFIGS.iter().filter(|name| !self.configs.contains_key(**name));
+                missing.next().map_or(Ok(()), |name| needs(false, "corruption", format_args!("a short {name}")))
             }
             Isolate { from: Some(id), .. } => self.has_node(*id),
             ReplaceReplicas if self.nodes.iter().skip(1).any(|node| !node.broker_only) => {
