@@ -32,6 +32,7 @@ mod fault_log;
 mod fetch_size;
 mod link;
 mod messages;
+mod reader;
 mod roles;
 mod routes;
 mod slot;

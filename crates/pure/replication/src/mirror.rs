@@ -35,6 +35,7 @@ pub use progress::Progress;
 
 const MIN_BACKOFF_MS: u64 = 50;
 const MAX_BACKOFF_MS: u64 = 5_000;
+const DOWNLOAD_POLL_MS: u64 = 100;
 
 /// When a fault in the records is checked again.
 const RECHECK_MS: u64 = 15_000;
@@ -81,6 +82,11 @@ pub trait LocalLog {
     /// # Errors
     /// It cannot be read at the moment.
     fn batch_from(&self, offset: Offset) -> Result<Option<Vec<u8>>, MirrorFault>;
+
+    /// Whether the last read has failed only because its batch is still being downloaded from remote storage.
+    fn is_downloading(&self) -> bool {
+        false
+    }
 }
 
 /// What the topic's state asks for.
@@ -408,7 +414,15 @@ impl Copier {
         let is_strict = has_diverged || self.mode == Mode::Align && !self.is_aligned;
         match Search::new(&self.local, self.source_start, shorter, is_strict, log) {
             Ok(search) => self.resume(search, now),
-            Err(fault) => self.fail(fault, now),
+            Err(fault) => self.fail_with(log, fault, now),
+        }
+    }
+
+    /// A comparison may need many downloads, one after the other, so they cause no backoff.
+    fn fail_with(&mut self, log: &dyn LocalLog, fault: MirrorFault, now: Monotonic) {
+        match log.is_downloading() {
+            true => self.postpone(Some(fault), now.plus_ms(DOWNLOAD_POLL_MS)),
+            false => self.fail(fault, now),
         }
     }
 
@@ -449,7 +463,7 @@ impl Copier {
     /// Takes the response to the fetch or the probe that [`need`](Self::need) asks for.
     pub fn fetched<'a>(&mut self, fetched: &Fetched<'a>, log: &dyn LocalLog, now: Monotonic) -> Option<Append<'a>> {
         self.try_fetched(fetched, log, now).unwrap_or_else(|fault| {
-            self.fail(fault, now);
+            self.fail_with(log, fault, now);
             None
         })
     }

@@ -8,13 +8,14 @@ use protocol::{
     status::{MirrorFault, MirrorFaultKind},
     types::{Monotonic, Offset, Uuid},
 };
-use replica_manager::{MirrorTerm, NotReady, Partition};
-use replication::mirror::{Append, Copier, LocalLog, Mode, Need};
+use replica_manager::{MirrorTerm, NotReady};
+use replication::mirror::{Append, Copier, Mode, Need};
 
 use super::{
     Context, Key, Tracked,
     fault_log::LoggedFault,
     keys_of,
+    reader::{Downloads, Reader},
     roles::Roles,
     routes::Route,
     status::{Heartbeat, Report, SourceWrites},
@@ -27,15 +28,6 @@ const RETRY_MS: u64 = 100;
 
 /// The same after a reported fault.
 const SLOW_RETRY_MS: u64 = 500;
-
-/// Reads a partition for a comparison.
-pub(super) struct Reader<'a>(&'a Partition, Monotonic);
-
-impl LocalLog for Reader<'_> {
-    fn batch_from(&self, offset: Offset) -> Result<Option<Vec<u8>>, MirrorFault> {
-        Ok(self.0.batch_from(offset, self.1)?)
-    }
-}
 
 /// What the source of a stopped topic has done since the stop.
 #[derive(Debug, Default)]
@@ -58,6 +50,7 @@ pub(super) struct Slot {
     pub(super) is_in_session: bool,
     /// Set once that session has reported on it.
     pub(super) heartbeat: Option<Arc<Heartbeat>>,
+    downloads: Downloads,
     after_stop: AfterStop,
     logged: Option<LoggedFault>,
     timer: Option<Monotonic>,
@@ -83,6 +76,7 @@ impl Slot {
             is_route_suspect: false,
             is_in_session: false,
             heartbeat: None,
+            downloads: Downloads::default(),
             after_stop: AfterStop::default(),
             logged: None,
             timer: None,
@@ -100,12 +94,12 @@ impl Slot {
         if term.mirror != self.term.mirror {
             self.after_stop = AfterStop::default();
         }
-        (self.term, self.term_began_at) = (term, now);
+        (self.term, self.term_began_at, self.downloads) = (term, now, Downloads::default());
     }
 
     /// The copier, with what it needs to compare logs.
     pub(super) fn with_log(&mut self, now: Monotonic) -> (&mut Copier, Reader<'_>) {
-        (&mut self.copier, Reader(&self.tracked.partition, now))
+        (&mut self.copier, Reader::new(&self.tracked.partition, &self.downloads, now))
     }
 
     /// Takes a failure of the source.
@@ -150,6 +144,8 @@ impl Slot {
         }
         if self.copier.fetch_offset().is_none() {
             self.leave_session();
+        } else {
+            self.downloads = Downloads::default();
         }
         if self.term.mirror.state == TopicState::Stopped {
             self.watch_source(roles, now);

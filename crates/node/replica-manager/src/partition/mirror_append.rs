@@ -37,6 +37,8 @@ pub enum NotReady {
     OpenTransaction,
     #[error("too few replicas are in sync")]
     NotEnoughReplicas,
+    #[error("the comparison is waiting for remote storage")]
+    Downloading,
     #[error("{0}")]
     Log(String),
 }
@@ -140,7 +142,7 @@ impl Partition {
         if let (Some(remote), Some(wanted)) = (&self.config.load().remote, read.download) {
             remote.download(vec![(wanted, 1)], 1, now);
         }
-        if read.is_remote { Err(failed(&"waiting for remote storage")) } else { Ok(None) }
+        if read.is_remote { Err(NotReady::Downloading) } else { Ok(None) }
     }
 
     /// Appends the source's batches, and follows its log start.
