@@ -71,9 +71,14 @@ impl World {
         let Some(allowed) = allowed_truncation(partition).filter(|offset| *offset < committed.end()) else { return };
         // It may not serve yet, as it waits for the remote log metadata.
         let leads = partition.is_leader() && Some(partition.leader_epoch()) >= committed.last_leader_epoch;
-        let batch_start = committed.record(allowed).batch.offsets.start;
-        if leads && (batch_start..=allowed).contains(&end) {
-            self.truncate(log, end, "committed records truncated for a mirror");
+        let batch = &committed.record(allowed).batch;
+        // A leader that is stopping the mirror appends to its log in the same step.
+        let epochs = partition.tiering_view().epochs;
+        let is_cut = |offset: &i64| (batch.offsets.start..=allowed).contains(offset);
+        let new_epoch = epochs.last().filter(|(epoch, _)| *epoch > batch.epoch && batch.epoch != LeaderEpoch::NONE);
+        let cut = Some(end).filter(is_cut).or(new_epoch.map(|(_, start)| start.0).filter(is_cut));
+        if let Some(cut) = cut.filter(|_| leads) {
+            self.truncate(log, cut, "committed records truncated for a mirror");
         }
     }
 

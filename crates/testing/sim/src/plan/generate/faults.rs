@@ -318,8 +318,8 @@ impl Generator<'_> {
         use StoreFault::*;
         let troubles =
             [Flaky, Unavailable, UnavailablePartitions, Full, Unmounted, PowerCut, CrashDuringUpload, CorruptUpload];
-        // A restore has nothing but the store, so it would lose the records of a corrupt upload.
-        let trouble = self.pick(&troubles[..troubles.len() - usize::from(self.has(Restores))]);
+        // After a restore, or once all replicas have lost their ends, a corrupt upload would be the only copy.
+        let trouble = self.pick(&troubles[..troubles.len() - usize::from(self.has_any(&[Restores, LostEnds]))]);
         let host = matches!(trouble, Unmounted | CrashDuringUpload).then(|| self.target());
         self.push(at_ms, FaultKind::Store { trouble }, host).for_ms = for_ms;
     }
