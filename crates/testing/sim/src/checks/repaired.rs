@@ -107,8 +107,8 @@ impl World {
 
     fn read_replica(&mut self, host: usize, log: usize) -> Result<(), Violation> {
         let committed = &self.history.ledger.logs[log];
-        // A mirror that has stopped copying may end inside a transaction.
-        let end = if committed.is_mirrored { committed.last_stable_offset() } else { committed.end() };
+        // A mirror that has stopped copying may end inside a transaction, and an unclean election may leave one hanging.
+        let end = if committed.may_be_truncated() { committed.last_stable_offset() } else { committed.end() };
         let mut offset = committed.trim_requested;
         let mut progress_ns = self.time_ns;
         // Compaction and discarded offsets may leave nothing at the end of a log.

@@ -165,19 +165,31 @@ pub(super) enum Aim {
     ListLossAfterOffload,
     /// A disk fills up while recovery writes the files of a new log again.
     FullDiskAfterPowerCut,
+    /// The winner of an unclean election has the records of a transaction, but not its marker.
+    MarkerLostInElection,
     /// A new disk fills up while its leader resumes after the remote segments.
     FullDiskAfterDiskLoss,
 }
 
 impl Aim {
     /// With their features, and the fewest hosts.
-    const ALL: [(Self, &[Feature], u8); 5] = [
+    const ALL: [(Self, &[Feature], u8); 6] = [
         (Self::OutdatedFollower, &[Compaction, LostDisks], 3),
         (Self::ExpiryDuringFailover, &[Tiers, Retention, Crashes], 3),
         (Self::ListLossAfterOffload, &[Tiers, Producers, Corruption, Crashes], 1),
         (Self::FullDiskAfterPowerCut, &[FullDisks, PowerCuts], 1),
+        (Self::MarkerLostInElection, &[UncleanElections], 3),
         (Self::FullDiskAfterDiskLoss, &[Restores, FullDisks], 2),
     ];
+
+    fn excludes(self, feature: Feature) -> bool {
+        match self {
+            Self::FullDiskAfterDiskLoss => feature.needs_peers(),
+            // Their checks expect that no transaction is lost, and they create the coordinator's topic.
+            Self::MarkerLostInElection => matches!(feature, Transactions | Mirrors | Racks | Corruption),
+            _ => false,
+        }
+    }
 }
 
 /// Limits what a seed may choose.
@@ -274,7 +286,7 @@ impl Features {
         let added = || feature.requires().iter().copied().chain([feature]);
         let is_possible = added().all(|new| {
             new.fits(self.hosts)
-                && !(new.needs_peers() && self.aim == Some(Aim::FullDiskAfterDiskLoss))
+                && !self.aim.is_some_and(|aim| aim.excludes(new))
                 && !constraints.without.contains(&new)
                 && !self.enabled.iter().any(|old| old.conflicts_with(new))
         });

@@ -30,6 +30,8 @@ const UNREPLICATED: &str = "single";
 /// A topic with two replicas, so that a majority of the controllers is left when only its follower runs.
 const UNCLEAN: &str = "unclean";
 
+const UNCLEAN_TRANSACTIONS: &str = "unclean-transactions";
+
 const KEYED: &str = "keyed";
 
 const EXPIRING: &str = "expiring";
@@ -94,6 +96,7 @@ fn duration_ms(features: &Features, rng: &mut Rng) -> u64 {
         () if features.has(Corruption) || features.has(Retention) => pick(rng, &[6_000, 10_000]),
         () if features.aim == Some(Aim::OutdatedFollower) => 10_000,
         () if features.aim == Some(Aim::FullDiskAfterDiskLoss) => 6_000,
+        () if features.aim == Some(Aim::MarkerLostInElection) => 1_000,
         () if features.hosts == 1 => pick(rng, &[1_500, 4_000]),
         () if features.is_single_fault => 2_000,
         () => pick(rng, &[4_000, 10_000]),
@@ -412,7 +415,7 @@ impl Generator<'_> {
         let mut topic = Topic { name: name.to_owned(), ledger, ..Topic::default() };
         let all = 1..=i32::from(self.features.hosts);
         let (mut brokers, replicas): (Vec<_>, _) = match () {
-            () if name == UNCLEAN => (all.collect(), 2),
+            () if name.starts_with(UNCLEAN) => (all.collect(), 2),
             // Two replicas in each of the first two racks.
             () if self.has(Racks) => ((1..=4).collect(), 4),
             // The first host survives when all replicas get new disks.
@@ -436,7 +439,7 @@ impl Generator<'_> {
         if self.has(Racks) && self.cluster.dynamic_configs.is_empty() {
             set(MIN_INSYNC_RACKS, &self.min_insync_racks.to_string());
         }
-        if name == UNCLEAN {
+        if name.starts_with(UNCLEAN) {
             set(UNCLEAN_ELECTIONS, "true");
             set("min.insync.replicas", "1");
             set(MIN_INSYNC_RACKS, "1");

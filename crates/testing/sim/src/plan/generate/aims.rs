@@ -1,8 +1,8 @@
 //! The faults of a plan that has an [`Aim`].
 
 use super::{
-    super::{Death, FaultKind, Harm, RESTART, Target, Workload, features::Aim},
-    EXPIRING, Generator, KEYED,
+    super::{Death, FaultKind, Harm, PartitionName, RESTART, Target, Workload, features::Aim},
+    EXPIRING, Generator, KEYED, UNCLEAN_TRANSACTIONS,
 };
 
 impl Generator<'_> {
@@ -44,6 +44,12 @@ impl Generator<'_> {
                     self.add_quota_after(RESTART, at_ms, host.clone(), 100);
                     self.push(at_ms, FaultKind::Crash { how: Death::PowerCut, after_writes: None }, host.clone());
                 }
+            }
+            Aim::MarkerLostInElection => {
+                let topic = self.add_topic(UNCLEAN_TRANSACTIONS, 1, true, &[]);
+                self.cluster.workloads.push(Workload::Transact { topic: topic.clone(), version: 2, pace_ms: 20 });
+                // The coordinator remembers only the last transaction of each producer.
+                self.add_unclean_election(PartitionName { topic, index: 0 }, 500, 40);
             }
             Aim::FullDiskAfterDiskLoss => {
                 self.push(self.duration_ms / 4, FaultKind::ReplaceReplicas, None);

@@ -224,7 +224,12 @@ impl Generator<'_> {
                 self.add_backup(at_ms, FaultKind::BackUp, 70);
                 self.add_while_down(at_ms, FaultKind::LoseLogEnds, None);
             }
-            UncleanElections => self.add_unclean_election(at_ms),
+            UncleanElections => {
+                if let Some(partition) = self.partition(|_, topic| topic.allows_unclean_elections()) {
+                    let lag_ms = self.up_to(&[300, 1_000]);
+                    self.add_unclean_election(partition, at_ms, lag_ms);
+                }
+            }
             RollingRestarts => _ = self.push(at_ms, FaultKind::RollingRestart, None),
             VoterChanges => self.push_lasting(at_ms, FaultKind::RemoveVoter, 0),
             StoreFaults => self.add_store_fault(at_ms, for_ms),
@@ -244,9 +249,7 @@ impl Generator<'_> {
     }
 
     /// The follower stops and leaves the ISR. Before it is back, the leader fails for longer than a session.
-    fn add_unclean_election(&mut self, at_ms: u64) {
-        let Some(partition) = self.partition(|_, topic| topic.allows_unclean_elections()) else { return };
-        let lag_ms = self.up_to(&[300, 1_000]);
+    pub(super) fn add_unclean_election(&mut self, partition: PartitionName, at_ms: u64, lag_ms: u64) {
         let stop = FaultKind::Crash { how: Death::Stop, after_writes: None };
         self.push(at_ms.saturating_sub(lag_ms), stop, Some(Target::Follower(partition.clone()))).for_ms = lag_ms;
         let failure = match self.rng.u8(..4) {
