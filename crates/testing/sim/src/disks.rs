@@ -45,6 +45,7 @@ impl Host {
         let disk = self.disk.fork();
         // The copy has room, and nothing stops or fails there.
         FaultDisk::set_capacity(&disk, u64::MAX);
+        disk.fill_after(0, 0);
         end(&disk);
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let opened = LogDirs::open(&disk, &self.config, &Random::from_seed(0)).map(|(dirs, _)| dirs);

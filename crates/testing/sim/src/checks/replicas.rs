@@ -109,6 +109,8 @@ impl World {
                 self.checks.leaders.known.insert((id, p), now);
                 let elsewhere = self.records_elsewhere((i, p), host, &seen);
                 self.history.succeed(i, p, host, &seen, &elsewhere);
+                let log = &mut self.history.topics[i].partitions[p];
+                log.may_have_duplicates |= log.losses > 0 && start < end && seen.local_start == end;
             }
             if self.history.topics[i].allows_unclean_elections {
                 let until_ns = self.has_replaced_leader(id, p).then_some(self.time_ns + WIRE_NS);

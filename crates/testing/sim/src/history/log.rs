@@ -58,6 +58,9 @@ pub(crate) struct PartitionLog {
     pub(crate) start_tried: i64,
     /// How many times records were lost in an allowed way: in a power cut, in a `process-crash` topic.
     pub(crate) losses: u32,
+    /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch of
+    /// each producer, so retries of earlier ones are written again, as in Apache Kafka.
+    pub(crate) may_have_duplicates: bool,
     /// By host: what its disk must still have.
     held: SortedMap<usize, Held>,
     /// Until when clients may get responses from a leader that an unclean election has replaced.
@@ -80,10 +83,10 @@ impl PartitionLog {
             known.kept = kept.max(known.kept);
             return Ok(());
         }
-        if let Some(other) = self.by_value.get(&value) {
+        if let Some(other) = self.by_value.get(&value).filter(|_| !self.may_have_duplicates) {
             return Err(format!("value {value:#x}, which is at offset {other} too: a duplicate"));
         }
-        if is_ordered {
+        if is_ordered && !self.may_have_duplicates {
             let before = self.by_value.range(..value).next_back().filter(|(other, _)| *other >> 32 == value >> 32);
             let after = self.by_value.range(value..).next().filter(|(other, _)| *other >> 32 == value >> 32);
             if before.is_some_and(|(_, &at)| at > offset) || after.is_some_and(|(_, &at)| at < offset) {
