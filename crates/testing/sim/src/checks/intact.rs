@@ -177,7 +177,9 @@ impl World {
             return Ok(());
         }
         self.replicas[log].hosts[host].in_sync_to = committed.end();
-        match (partition.log_end().0..committed.end()).find(|offset| committed.is_required(*offset)) {
+        // A follower that truncates into its remote segments starts over, and skips them with its next fetch.
+        let remote_end = if committed.is_being_truncated() { self.replicas[log].uploaded } else { 0 };
+        match (partition.log_end().0.max(remote_end)..committed.end()).find(|offset| committed.is_required(*offset)) {
             Some(offset) => Err(format!("it is in sync, and ends before the committed offset {offset}")),
             None => Ok(()),
         }

@@ -259,6 +259,10 @@ impl CommittedLog {
             && (self.truncated.iter().any(|it| (it.offsets.start, it.epoch, it.crc) == found) || is_foreign())
     }
 
+    pub(crate) fn is_being_truncated(&self) -> bool {
+        self.truncated_to.is_some()
+    }
+
     /// Notes that all replicas have followed its truncations.
     pub(crate) fn settle(&mut self) {
         (self.truncated_to, self.truncated) = (None, Vec::new());

@@ -250,6 +250,6 @@ impl PartitionLog {
     /// Whether a reader at `offset` may get OFFSET_OUT_OF_RANGE.
     #[must_use]
     pub(crate) fn may_be_out_of_range(&self, offset: i64) -> bool {
-        offset < self.start_tried || offset > self.high_watermark
+        offset < self.start_tried || offset > self.high_watermark || self.is_forked()
     }
 }
