@@ -460,7 +460,7 @@ impl Log {
         self.list.take_bytes(&self.shared, |listed| {
             let unstored = sealed.iter().filter(|segment| !segment.is_stored());
             sync.apply(listed, unstored.map(|segment| (segment.base, segment.listed())));
-            (listed.holes, listed.stale) = (self.holes().collect(), sync.stale.clone());
+            self.list_update().apply(listed);
             listed.active = Some((active.base, active.listed()));
         })
     }
@@ -620,12 +620,15 @@ impl ListUpdate {
     /// # Errors
     /// The disk failed or is full. Nothing is lost: a later verification finds the holes again.
     pub fn save(self) -> Result<(), DiskError> {
-        self.list.update(&self.shared, &self.dir, |listed| {
-            for (base, seal) in self.seals {
-                let is_same = |known: &&mut Seal| (known.next, known.size) == (seal.next, seal.size);
-                listed.segments.get_mut(&base).filter(is_same).into_iter().for_each(|known| *known = seal);
-            }
-            (listed.holes, listed.stale) = (self.holes, self.stale);
-        })
+        self.list.update(&self.shared, &self.dir, |listed| self.apply(listed))
+    }
+
+    /// Offsets may only stop being stale together with the checksums of their rebuilt indexes.
+    fn apply(&self, listed: &mut Listed) {
+        for (base, seal) in &self.seals {
+            let is_same = |known: &&mut Seal| (known.next, known.size) == (seal.next, seal.size);
+            listed.segments.get_mut(base).filter(is_same).into_iter().for_each(|known| *known = *seal);
+        }
+        (listed.holes, listed.stale) = (self.holes.clone(), self.stale.clone());
     }
 }

@@ -141,11 +141,15 @@ fn scrub_all(log: &Log) {
 }
 
 fn reindex(log: &mut Log) {
+    write_indexes(log);
+    log.list_update().save().unwrap();
+}
+
+fn write_indexes(log: &mut Log) {
     while let Some(mut job) = log.reindex_job().unwrap() {
         let result = job.run();
         log.reindexed(job, result).unwrap();
     }
-    log.list_update().save().unwrap();
 }
 
 fn batch_at(timestamps: &[i64]) -> Vec<u8> {

@@ -126,6 +126,12 @@ pub(super) fn content(node: &Node, log: &mut Log) -> Content {
 
 /// Fills all holes from `copy`, except for the offsets `lost`. Those are given up if `gives_up` is set.
 pub(super) fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool) {
+    fill_holes(log, copy, lost, gives_up);
+    sync(log, SyncScope::Records);
+    reindex(log);
+}
+
+fn fill_holes(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool) {
     let mut from = Offset::ZERO;
     loop {
         let mut repair = match log.next_repair(from, NOW).unwrap() {
@@ -159,8 +165,6 @@ pub(super) fn repair(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up
             log.swapped(&swap, swap.run().map(drop)).unwrap();
         }
     }
-    sync(log, SyncScope::Records);
-    reindex(log);
 }
 
 pub(super) const NOTHING: OffsetRange = Offset(0)..Offset(0);
@@ -560,5 +564,26 @@ fn a_repair_knows_whether_its_hole_begins_outside_transactions() {
         let last = Offset(lost[lost.len() - 1]);
         let NextRepair::Job(repair) = node.open(config).next_repair(last, NOW).unwrap() else { panic!("no repair") };
         assert_eq!(repair.outside_transactions(), is_outside.then_some(last), "{lost:?}");
+    }
+}
+
+#[test]
+fn a_stop_just_after_a_repair_keeps_the_rebuilt_transaction_index() {
+    let (node, mut log) = filled(&FaultDisk::new(1), false);
+    let before = content(&node, &mut log);
+    for (lost, _) in &before.batches[8..24] {
+        let disk = FaultDisk::new(1);
+        let (mut node, log) = filled(&disk, false);
+        let read = log.read(lost.start, 1, log.end(), true).unwrap().unwrap();
+        node.stop(log);
+        disk.flip_bit(read.range.file.path(), read.range.position as usize + 69, 0);
+        unlink(&node, |name| name == crate::segment_list::FILE_NAME);
+        let mut log = node.open(small());
+        content(&node, &mut log);
+        fill_holes(&mut log, &before.batches, &NOTHING, false);
+        write_indexes(&mut log);
+        node.stop(log);
+        let mut log = node.open(small());
+        assert_eq!(content(&node, &mut log), before, "{lost:?}");
     }
 }
