@@ -39,6 +39,19 @@ impl World {
         Ok(())
     }
 
+    /// Adds what `retention.bytes` has deleted in the step in which a node dies.
+    pub(crate) fn follow_last_retention(&mut self, host: usize) {
+        for log in 0..self.replicas.len() {
+            let Some(partition) = self.partition_on(host, log).filter(|partition| partition.is_open()) else {
+                continue;
+            };
+            let committed = &mut self.history.ledger.logs[log];
+            if committed.is_size_limited {
+                committed.start_at(partition.log_start().0.min(committed.end()));
+            }
+        }
+    }
+
     /// Takes back what the winner of an unclean election lacks.
     fn follow_election(&mut self, host: usize, log: usize, leader: &Partition) -> Result<(), String> {
         let (committed, replica) = (&self.history.ledger.logs[log], &self.replicas[log].hosts[host]);

@@ -138,6 +138,7 @@ impl World {
         }
         self.distrust(host, death);
         self.count_copies(host);
+        self.follow_last_retention(host);
         self.hosts[host].die(death);
         self.checks.forget(host);
         self.forget_links(host);
