@@ -252,7 +252,11 @@ impl Actor for Producer {
             return Ok(Action::Sleep(if self.stage == Stage::Idle { self.pace_ns() } else { 700 * MS }));
         }
         regions.note(self.side, format_args!("producer {:?}: {stage:?} fails with {code:?}", self.id));
-        let has_lost_records = code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && regions.scenario.may_lose(self.side);
+        // A replica that has skipped deleted batches and copied their marker expects sequence 0, as in Apache Kafka.
+        let is_trimmed = |batch: &Batch| regions.ledger.log(self.side, batch.partition).start > 0;
+        let may_be_forgotten = self.transactional.is_some() && self.batches.last().is_some_and(is_trimmed);
+        let has_lost_records = code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+            && (may_be_forgotten || regions.scenario.may_lose(self.side));
         let is_read_only =
             code == ErrorCode::POLICY_VIOLATION && matches!(stage, Stage::AddPartitions | Stage::Produce);
         if is_read_only || has_lost_records {
