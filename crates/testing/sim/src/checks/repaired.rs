@@ -107,7 +107,7 @@ impl World {
 
     fn read_replica(&mut self, host: usize, log: usize) -> Result<(), Violation> {
         let committed = &self.history.ledger.logs[log];
-        // A mirror that has stopped copying may end inside a transaction, and an unclean election may leave one hanging.
+        // A mirror that has stopped copying may end inside a transaction. An unclean election may leave one hanging.
         let end = if committed.may_be_truncated() { committed.last_stable_offset() } else { committed.end() };
         let mut offset = committed.trim_requested;
         let mut progress_ns = self.time_ns;

@@ -50,8 +50,8 @@ impl World {
         }
     }
 
-    /// The hosts lose their power and their disks. Topics that [survive](crate::history::Topic::survives_rack_loss) this by their
-    /// config are not asked whether they have another copy.
+    /// The hosts lose their power and their disks. Topics that [survive](crate::history::Topic::survives_rack_loss)
+    /// this by their config are not asked whether they have another copy.
     pub(super) fn destroy(&mut self, hosts: &[usize], down_ns: u64) {
         self.black_out(hosts, down_ns);
         let covered = self.history.topics.iter().filter(|topic| topic.survives_rack_loss);

@@ -58,8 +58,8 @@ pub(crate) struct PartitionLog {
     pub(crate) start_tried: i64,
     /// How many times records were lost in an allowed way: in a power cut, in a `process-crash` topic.
     pub(crate) losses: u32,
-    /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch of
-    /// each producer, so retries of earlier ones are written again, as in Apache Kafka.
+    /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch
+    /// of each producer, so retries of earlier ones are written again, as in Apache Kafka.
     pub(crate) may_have_duplicates: bool,
     /// By host: what its disk must still have.
     held: SortedMap<usize, Held>,
