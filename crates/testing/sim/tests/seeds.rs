@@ -77,10 +77,12 @@ fn mirrors_keep_one_history_through_switchover_failover_and_failback() {
 
 #[test]
 fn a_destroyed_rack_loses_records_unless_two_racks_have_to_acknowledge() {
-    let with = vec![Feature::Racks, Feature::Producers];
-    let plan = |seed, racks| {
-        generate(seed, &Constraints { with: with.clone(), min_insync_racks: Some(racks), ..Default::default() })
-    };
+    use Feature::*;
+    // These are slow, or add losses that no config covers.
+    let slow = [Mirrors, Transactions, Tiers, Reassignments, Groups, ShareGroups, RollingRestarts];
+    let without = [&slow[..], &[Corruption, LostDisks, LostEnds, UncleanElections]].concat();
+    let constraints = Constraints { with: vec![Racks, Producers], without, ..Default::default() };
+    let plan = |seed, racks| generate(seed, &Constraints { min_insync_racks: Some(racks), ..constraints.clone() });
     let loses_records = |seed: &u64| run(&plan(*seed, 1)).is_err_and(|violation| violation.check == Check::Durability);
     pass(&plan((0..100).find(loses_records).expect("no run loses a record"), 2));
 }

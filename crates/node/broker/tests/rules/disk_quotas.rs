@@ -86,7 +86,7 @@ fn a_shutdown_is_clean_only_if_there_is_room_to_recover_the_waiting_logs() {
 fn a_log_that_a_shutdown_has_recovered_keeps_its_records() {
     let node = interrupted_swap(0);
     node.disk.fill_after(0, 0);
-    assert_eq!(node.restart().all_values("t", 0), ["new", "kept", "active", "unsynced"]);
+    assert_eq!(node.restart().all_values("t", 0), ["old", "new", "kept", "active", "unsynced"]);
 }
 
 #[test]
