@@ -1,10 +1,10 @@
-//! Disasters in which the records after the last remote segments are lost while transactions go on.
+//! Disasters in which the records after the last remote segments are lost while transactions continue.
 //!
 //! Either all disks are lost, and a new cluster is restored from the store; or all replicas get new disks, and their
 //! logs continue after the remote segments. For that, the first host has the only controller and the internal topics,
 //! and the others have the other topics. A restore spreads all topics over all hosts, so only restores follow after it.
 //!
-//! The transactional producers go on through all of it. After each loss, a new consumer with `read_committed` begins at
+//! The transactional producers keep writing throughout. After each loss, a new consumer with `read_committed` begins at
 //! the first record. It must get no record of a transaction that was not committed, all of those that began since the
 //! last loss, and reach the end of each partition. The other workloads end, because their state is gone.
 

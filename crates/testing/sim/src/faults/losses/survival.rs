@@ -109,12 +109,12 @@ impl<'a> DiskLoss<'a> {
         needs_vote(0) || choices.iter().flatten().any(|candidate| needs_vote(votes(Some(*candidate))))
     }
 
-    /// Whether other replicas have all records of the topics whose losses the history cannot judge.
+    /// Whether other replicas have all records of the topics whose losses the history cannot check.
     fn leaves_partitions(&self, covered: &[Uuid]) -> bool {
         let (id, known) = (self.world.hosts[self.host].id(), &self.world.history.topics);
-        let is_judged = |id: Uuid| known.iter().any(|it| it.id == id && it.is_replicated && !it.skips_record_checks);
+        let is_checked = |id: Uuid| known.iter().any(|it| it.id == id && it.is_replicated && !it.skips_record_checks);
         let logs = if self.world.has_power_cuts { &self.durable } else { &self.logs };
-        let topics = self.image.topics.iter().filter(|topic| !is_judged(topic.id) && !covered.contains(&topic.id));
+        let topics = self.image.topics.iter().filter(|topic| !is_checked(topic.id) && !covered.contains(&topic.id));
         let mut partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |(p, one)| (topic, *p, one)));
         partitions.all(|(topic, p, one)| {
             let reach = |id: &BrokerId| logs[host_of(*id)].reach(&topic.name, topic.id, p);
