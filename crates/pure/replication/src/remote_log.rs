@@ -468,10 +468,27 @@ impl Copies {
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let serving = self.around(offset).filter(|copy| copy.serves(epochs, offset));
         let serving = serving.map(|copy| Serving { copy, until: copy.agrees_until(epochs, offset) });
-        serving.max_by_key(|Serving { copy, until }| {
+        let Serving { copy, until } = serving.max_by_key(|Serving { copy, until }| {
             let epoch = epoch_at(&copy.epochs, offset);
             (epoch, !self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
-        })
+        })?;
+        Some(Serving { copy, until: self.superseded_at(epochs, copy, offset..until).unwrap_or(until) })
+    }
+
+    /// The first of `offsets` whose epoch the log does not know, and at which a later leader's copy replaces `copy`.
+    fn superseded_at(&self, epochs: Epochs<'_>, copy: &Copy, offsets: OffsetRange) -> Option<Offset> {
+        if epoch_at(epochs, offsets.start).is_some() && epochs.iter().all(|(epoch, _)| *epoch != LeaderEpoch::NONE) {
+            return None;
+        }
+        let later = self.copies.range((offsets.start, Uuid([0; 16]))..(offsets.end, Uuid([0; 16])));
+        let others = self.around(offsets.start).chain(later.map(|(_, other)| other));
+        let starts = others.flat_map(|other| other.epochs.iter().map(move |(epoch, start)| (other, *epoch, *start)));
+        let superseding = starts.filter(|(other, epoch, start)| {
+            (offsets.start.plus(1)..offsets.end).contains(start)
+                && Some(*epoch) > epoch_at(&copy.epochs, *start)
+                && other.serves(epochs, *start)
+        });
+        superseding.map(|(.., start)| start).min()
     }
 
     /// A copy that can stand in for the disk from `offset` on, in a log that ends at `end`. All its records from there

@@ -15,7 +15,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use protocol::{bugs, types::Offset};
+use protocol::{
+    bugs,
+    types::{Offset, TopicPartition},
+};
 
 use super::{DiskError, Log, RetentionReason, snapshots};
 use crate::{
@@ -43,7 +46,7 @@ struct Files {
     dir: PathBuf,
     bases: Vec<Offset>,
     /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
-    tiered_from: Option<Offset>,
+    tiered_from: Option<(TopicPartition, Offset)>,
     /// Whether the snapshot there has to come from the remote store, and must not be rebuilt from these files.
     lacks_snapshot: bool,
     /// The list that has to change first, and the first segment that is left. A swap changes the list itself.
@@ -86,6 +89,7 @@ impl Log {
         reasons: Vec<RetentionReason>,
     ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
+        let tiered_from = tiered_from.map(|first| (self.partition.clone(), first));
         let list = self.segments.first().map(|first| (Arc::clone(&self.list), first.base));
         let files = Arc::new(Files { tiered_from, lacks_snapshot: self.missing_snapshot().is_some(), list, ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
@@ -150,18 +154,23 @@ impl Files {
         }
         // The log has forgotten these segments, so nothing would retry this.
         let _waiting = wait_in_shortage();
-        if let Some(first) = self.tiered_from {
+        if let Some((partition, first)) = &self.tiered_from {
             // Segments that cannot be read have to go, too.
             if !self.lacks_snapshot
-                && snapshots::read(&self.shared, &self.dir, first).is_ok_and(|snapshot| snapshot.is_none())
-                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, first)
+                && snapshots::read(&self.shared, &self.dir, *first).is_ok_and(|snapshot| snapshot.is_none())
+                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, *first)
             {
-                snapshots::save(&self.shared, &self.dir, first, &snapshot)?;
+                snapshots::save(&self.shared, &self.dir, *first, &snapshot)?;
             }
-            match self.shared.save(Checkpoint::LogStart) {
-                // A restart then finds an earlier start, in the old file or in the leader epochs.
-                Err(error) if error.is_full() => {}
-                saved => saved?,
+            // This saves the leader epochs in the manifest. If the segment list is lost, only they show which remote
+            // segments belong to the log.
+            let epochs = self.shared.save_for(Checkpoint::RecoveryPoint, partition, *first);
+            for saved in [epochs, self.shared.save(Checkpoint::LogStart)] {
+                match saved {
+                    // A restart then distrusts the old epochs, and finds an earlier start.
+                    Err(error) if error.is_full() => {}
+                    saved => saved?,
+                }
             }
         }
         if let Some((list, first)) = &self.list {

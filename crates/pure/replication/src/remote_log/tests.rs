@@ -222,3 +222,18 @@ fn a_replaced_leader_s_copy_does_not_serve_where_the_epochs_are_unknown() {
     assert_eq!([160, 260].map(|offset| serving(&copies, &epochs(5), offset)), [Some(2), None]);
     assert_eq!(serving(&copies, &epochs(4), 160), Some(2));
 }
+
+#[test]
+fn a_read_stops_where_a_later_leader_s_copy_begins_if_the_epochs_are_unknown() {
+    for (offsets, later) in [(100..200, &[(4, 100), (5, 170)][..]), (170..200, &[(5, 170)])] {
+        let mut copies = Copies::default();
+        for copy in [copy(1, 100..300, &[(4, 100)]), copy(2, offsets, later)] {
+            assert!(replay(&mut copies, Record::Began(copy.clone())));
+            assert!(replay(&mut copies, change(copy.id.0[0], Some(State::Copied))));
+        }
+        for epochs in [&[(LeaderEpoch(4), Offset(100)), (LeaderEpoch::NONE, Offset(150))][..], &[]] {
+            let first = copies.serving(epochs, Offset(120)).unwrap();
+            assert_eq!((first.until, serving(&copies, epochs, 170)), (Offset(170), Some(2)), "{later:?}, {epochs:?}");
+        }
+    }
+}

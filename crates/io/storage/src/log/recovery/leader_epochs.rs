@@ -84,10 +84,9 @@ impl Log {
         let unknown_epoch_at = claimed.within(synced.clone()).find(is_removed).map(|entry| entry.start);
         let is_divergent = predates_truncation || list.is_some() && unknown_epoch_at.is_some();
         let differs_from = epochs.first_difference(claimed, synced);
-        // Records may have moved to remote storage before the manifest had their epochs, and no batch is left to tell.
+        // On a full disk, local segments are deleted before the manifest has their epochs. No batch is left to tell.
         let saved_to = epochs.entries().last().map_or(Offset::ZERO, |last| last.start).max(input.recovery_point);
         if self.config.tiers.is_some() && saved_to < first {
-            protocol::mark!("recovery.doubts-remote-epochs");
             trust.doubt(saved_to..first);
         }
         self.set_epochs(epochs, trust);

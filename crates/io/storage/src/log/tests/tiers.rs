@@ -282,3 +282,25 @@ fn a_disk_that_is_full_at_any_moment_only_delays_the_beginning_behind_a_copy() {
         assert_eq!(ends(&log), (3, 30, 30));
     }
 }
+
+#[test]
+fn the_epochs_of_remote_records_survive_a_crash_and_the_loss_of_the_segment_list() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(tiered());
+    for epoch in 0..4 {
+        log.begin_epoch(LeaderEpoch(epoch));
+        append(&mut log, &batch(3)).unwrap();
+        sync(&mut log, SyncScope::Records);
+        if epoch == 0 {
+            log.shared.save(Checkpoint::RecoveryPoint).unwrap();
+        }
+    }
+    copy(&mut log, Offset(9));
+    assert_eq!(retire(&mut log), 3);
+    let epochs = log.known_epochs();
+    drop(log);
+    disk.crash();
+    unlink(&node, |name| name == crate::segment_list::FILE_NAME);
+    assert_eq!(node.open(tiered()).known_epochs(), epochs);
+}
