@@ -439,6 +439,12 @@ impl Task {
                 "discarded lost offsets as requested"
             );
         }
+        if repair.has_unverified() && !repair.given_up().is_empty() {
+            tracing::warn!(
+                target: LOG_TARGET, ?partition, segment = %repair.offsets().start,
+                "the discard kept this segment's intact batches, although their offsets cannot be verified"
+            );
+        }
         for (producer, first_offset) in repair.presumed_aborted() {
             protocol::mark!("repair.aborts-transaction");
             tracing::error!(

@@ -124,7 +124,8 @@ impl Log {
         Ok(open)
     }
 
-    /// The batches of a replaced segment may be outdated, but they are better than none.
+    /// The batches of a replaced segment may be outdated, and one may have moved into a gap. Nothing shows which, and
+    /// the operator has given up all these offsets, so dropping the batches would only lose more.
     fn keep_valid_batches(
         &self,
         repair: &mut Repair,
