@@ -71,6 +71,7 @@ mod repair;
 mod retention;
 mod retired;
 mod scrub;
+mod set_aside;
 mod snapshots;
 mod suspension;
 mod sync;

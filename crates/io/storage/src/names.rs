@@ -65,6 +65,8 @@ pub(crate) enum FileName {
     DeferredList(Offset),
     /// A segment that was set aside until the log has been copied again.
     Outdated,
+    /// Corrupt or truncated batches that were set aside for the operator.
+    SetAside,
     /// Anything else.
     Other,
 }
@@ -72,6 +74,8 @@ pub(crate) enum FileName {
 pub(crate) const START_PREFIX: &str = "milena.start-";
 pub(crate) const DEFERRED_LIST_PREFIX: &str = "milena.segments.from-";
 pub(crate) const OUTDATED_PREFIX: &str = "milena.outdated-";
+pub(crate) const TRUNCATED_PREFIX: &str = "milena.truncated-";
+pub(crate) const CORRUPT_PREFIX: &str = "milena.corrupt-";
 
 pub(crate) fn parse_file_name(name: &str) -> FileName {
     let offset_after = |prefix: &str| {
@@ -86,6 +90,9 @@ pub(crate) fn parse_file_name(name: &str) -> FileName {
     }
     if name.starts_with(OUTDATED_PREFIX) {
         return FileName::Outdated;
+    }
+    if name.starts_with(TRUNCATED_PREFIX) || name.starts_with(CORRUPT_PREFIX) {
+        return FileName::SetAside;
     }
     let is_ours =
         |name: &str| name.starts_with("milena.repair-") || matches!(name, "milena.segments" | "milena.active-index");

@@ -17,6 +17,7 @@ use super::{
     AppendError, DeletedDir, DiskError, FileRange, Log, ReadError, StoppedLog, SyncScope, TruncateError,
     moving::{CopyStep, What},
     recovery::SMALL_FILE_MAX,
+    set_aside::{SetAsideCopy, SetAsideStep},
 };
 use crate::{
     checkpoint::Checkpoint,
@@ -69,6 +70,7 @@ pub struct FutureLog {
     pub(super) settled: Option<Offset>,
     /// Where it still has to be truncated.
     pub(super) cut_to: Option<Offset>,
+    pub(super) set_aside: SetAsideCopy,
     unsynced: u64,
     /// The batch at this offset could not be read: either it was being truncated, or it is damaged.
     suspect: Option<Offset>,
@@ -78,7 +80,15 @@ impl FutureLog {
     pub(crate) fn new(mut log: Log, is_known: bool) -> Self {
         // An earlier run may have ended before a sync.
         (log.sync.names_changed, log.sync.dir_made) = (log.has_dir(), log.has_dir());
-        Self { log, is_known, settled: None, cut_to: None, unsynced: 0, suspect: None }
+        Self {
+            log,
+            is_known,
+            settled: None,
+            cut_to: None,
+            set_aside: SetAsideCopy::default(),
+            unsynced: 0,
+            suspect: None,
+        }
     }
 
     /// The end of the copy.
@@ -139,9 +149,21 @@ impl FutureLog {
                 self.log.roll(to, now)?;
                 self.log.end = to;
             }
+            What::SetAside(step) => return self.copy_set_aside(&step),
         }
         self.log.advance_start(step.start.min(self.log.end))?;
         Ok(copied)
+    }
+
+    fn copy_set_aside(&mut self, step: &SetAsideStep) -> Result<u64, CopyError> {
+        match self.set_aside.advance(step, &self.log.shared, &self.log.dir) {
+            // The log has renamed or deleted that file meanwhile.
+            Err(error) if error.is_missing() && error.path.starts_with(&step.dir) => Ok(0),
+            Err(error) if error.path.starts_with(&step.dir) && !error.is_shortage() => {
+                Err(ReadError::Unreadable(error.to_string().into()).into())
+            }
+            copied => Ok(self.on_disk(copied)?),
+        }
     }
 
     /// Copies the state of producers from before the first batch.

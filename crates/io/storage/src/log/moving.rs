@@ -36,7 +36,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 
-use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError, Scrub};
+use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError, Scrub, set_aside::SetAsideStep};
 use crate::{
     cache::ReaderKind, checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found,
     shared::Shared,
@@ -97,6 +97,8 @@ pub(super) enum What {
     Append(FileRange, Option<Box<Scrub>>),
     /// There are no more batches, but offsets that were assigned.
     Skip(Offset),
+    /// The copy may lack files that the log has set aside.
+    SetAside(SetAsideStep),
 }
 
 impl CopyStep {
@@ -187,8 +189,12 @@ impl Log {
     pub fn copy_step(&mut self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
         let cut = self.moving.cut_to.take().into_iter().chain(future.cut_to).min().filter(|to| *to < future.end());
+        let version = self.preserved.version;
         let what = match cut {
             Some(to) => What::Cut(to),
+            None if future.set_aside.version != Some(version) => {
+                What::SetAside(SetAsideStep { dir: self.dir.clone(), version, bytes_max })
+            }
             None => self.next_step(future, bytes_max)?,
         };
         Ok(CopyStep { start: self.start, what })
@@ -292,7 +298,7 @@ impl Log {
                 What::Nothing => true,
                 What::Append(..) | What::Skip(_) => false,
                 // These have to wait for the disk.
-                What::Wait | What::Restart { .. } | What::Cut(_) => return Ok(false),
+                What::Wait | What::Restart { .. } | What::Cut(_) | What::SetAside(_) => return Ok(false),
             };
             future.apply(step, now)?;
             if is_level {
@@ -365,6 +371,7 @@ impl Log {
 
         (log.config, log.copied, log.found) = (self.config, self.copied, self.found);
 
+        log.preserved = mem::take(&mut self.preserved);
         log.verifications = mem::take(&mut self.verifications);
         log.rejected_first_batches = mem::take(&mut self.rejected_first_batches);
         log.moving = MoveState { holds_syncs: true, ..MoveState::new(true) };

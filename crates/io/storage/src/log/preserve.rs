@@ -19,12 +19,10 @@ use protocol::types::{LeaderEpoch, Offset, Timestamp};
 use super::{AppendError, DiskError, Log, TruncateError, outdated::LastRead};
 use crate::{
     disk::{Disk, DiskFile, FileRange, Open},
-    names::{FileName, OUTDATED_PREFIX, parse_file_name},
+    names::{CORRUPT_PREFIX, FileName, OUTDATED_PREFIX, TRUNCATED_PREFIX, parse_file_name},
 };
 
 const COPY_BYTES: u64 = 1 << 20;
-
-const TRUNCATED_PREFIX: &str = "milena.truncated-";
 
 /// An empty file. While it exists, the outdated segments may have the last copy of some records.
 const KEEP_OUTDATED: &str = "milena.outdated-keep";
@@ -40,6 +38,8 @@ pub(super) struct Preserved {
     /// Whether [`KEEP_OUTDATED`] is known to exist.
     is_outdated_kept: bool,
     pub(super) last_read: LastRead,
+    /// Grows whenever the log may have set files aside, or removed them. A move copies them again then.
+    pub(super) version: u64,
 }
 
 impl Log {
@@ -50,6 +50,7 @@ impl Log {
     pub fn truncate_preserving(&mut self, to: Offset) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
         let _waiting = self.begin_cut()?;
+        self.preserved.version += 1;
         self.preserve_partial_segment(to).map_err(|error| match self.shared.to_append_error(&error) {
             AppendError::Offline(reason) => TruncateError::Offline(reason),
             error => TruncateError::NotNow(error),
@@ -70,6 +71,7 @@ impl Log {
         let is_redundant = self.preserved.outdated_end >= Some(end) && !self.preserved.is_outdated_kept;
         self.preserved.prefix = (!is_redundant).then_some(OUTDATED_PREFIX);
         self.preserved.has_outdated = true;
+        self.preserved.version += 1;
         self.preserved.last_read = LastRead::default();
         let truncated = self.truncate_fully(at, now);
         self.preserved.prefix = None;
@@ -90,6 +92,7 @@ impl Log {
     /// The decision could not be saved.
     pub fn keep_outdated(&mut self) -> Result<(), DiskError> {
         if self.preserved.has_outdated && !self.preserved.is_outdated_kept {
+            self.preserved.version += 1;
             self.shared.disk.open(&self.dir.join(KEEP_OUTDATED), Open::OrCreate)?;
             self.shared.disk.sync_dir(&self.dir)?;
             self.preserved.is_outdated_kept = true;
@@ -100,7 +103,8 @@ impl Log {
     /// Deletes what [`Log::restart_outdated`] has kept. Call this once the log has caught up. After an error, the next
     /// start finds the remaining files.
     pub fn remove_outdated(&mut self) {
-        if std::mem::take(&mut self.preserved).has_outdated {
+        if self.preserved.has_outdated {
+            self.preserved = Preserved { version: self.preserved.version + 1, ..Preserved::default() };
             _ = self.remove_or_rename_outdated();
         }
     }
@@ -141,7 +145,7 @@ impl Log {
 
 /// Where the corrupt or replaced bytes from `offset` on are kept for an operator.
 pub(super) fn corrupt_path(dir: &Path, offset: Offset) -> PathBuf {
-    dir.join(format!("milena.corrupt-{:020}", offset.0))
+    dir.join(format!("{CORRUPT_PREFIX}{:020}", offset.0))
 }
 
 /// Copies a part of `file` to a new file at `path`, and syncs that. After an error, there is no such file.

@@ -396,7 +396,7 @@ impl Log {
                 FileName::Leftover => self.shared.disk.unlink(&path)?,
                 FileName::Outdated => self.preserved.has_outdated = true,
                 FileName::Other => listing.has_quarantine |= entry.name == super::listed::QUARANTINE_FILE,
-                FileName::Cleaned(_) | FileName::Swap(..) => {}
+                FileName::Cleaned(_) | FileName::Swap(..) | FileName::SetAside => {}
             }
         }
         Ok(listing)

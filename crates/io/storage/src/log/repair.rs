@@ -435,6 +435,7 @@ impl Log {
         } else if repair.aborted.is_none() {
             self.stale.add(offsets.clone());
         }
+        self.preserved.version += 1;
         let installed = self.replace(group);
         if matches!(installed, Installed::Swap(_)) {
             for (epoch, offset) in &repair.new_epochs {

@@ -228,3 +228,39 @@ fn a_copy_takes_the_place_of_a_lost_log_only_where_apache_kafka_left_it_so() {
     assert_eq!(after_the_log_is_gone(Some(0), false), None, "it is not where the metadata say it is");
     assert_eq!(after_the_log_is_gone(Some(1), false), Some(1));
 }
+
+#[test]
+fn files_that_were_set_aside_move_with_the_log() {
+    let set_aside = |node: &Node| {
+        let names = node.disk.list(&node.partition_dir()).unwrap().into_iter().map(|entry| entry.name);
+        let names = names.filter(|name| name.starts_with("milena.truncated-") || name.starts_with("milena.outdated-"));
+        let read = |name: &str| storage::disk::read_file(&node.disk, &node.partition_dir().join(name), u64::MAX);
+        names.map(|name| (read(&name).unwrap(), name)).collect::<Vec<_>>()
+    };
+    // Whether the node is killed while the first file is incomplete.
+    for is_interrupted in [false, true] {
+        let (disk, mut node, mut log, mut future) = half_moved();
+        log.truncate_preserving(Offset(3)).unwrap();
+        log.restart_outdated(Offset(0), NOW).unwrap();
+        append(&mut log, 0);
+        sync(&mut log);
+        let before = set_aside(&node);
+        assert_eq!(before.len(), 2);
+        (0..10).for_each(|_| _ = copy(&mut log, &mut future).unwrap());
+        if is_interrupted {
+            drop((log, future));
+            disk.kill();
+            log = node.open(Kind::Append.config()).unwrap().0;
+            future = begin(&node, &mut log).unwrap();
+        }
+        while !copy(&mut log, &mut future).unwrap() {}
+        assert!(prepare(&mut log, &mut future).unwrap());
+        future.settle().unwrap();
+        let switch = switch(&mut node, &mut log, future).unwrap().unwrap();
+        finish(&mut log, switch).unwrap();
+        assert!(log.outdated().is_some());
+        drop(log);
+        disk.crash();
+        assert_eq!((node.at, set_aside(&node)), (1, before));
+    }
+}
