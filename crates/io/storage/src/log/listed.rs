@@ -379,17 +379,7 @@ impl Log {
             }
             return Ok(());
         }
-        // Another version of a compacted segment comes with its own indexes. Its first batches prove nothing.
-        if let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0)
-            && !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)?
-        {
-            self.add_replaced(segment);
-            return Ok(());
-        }
-        // A larger file is an older version too, unless something was only appended to it.
-        if let Some(digest) = seal.digest().filter(|_| segment.may_have_gaps && segment.size > seal.size)
-            && Digest::of(&TolerantFile(segment.file(&self.shared, &self.dir)?), seal.size)? != Some(digest)
-        {
+        if segment.may_have_gaps && segment.size > 0 && self.may_be_other_version(segment, seal)? {
             self.add_replaced(segment);
             return Ok(());
         }
@@ -401,6 +391,21 @@ impl Log {
             self.add_replaced(segment);
         }
         Ok(())
+    }
+
+    /// Whether a compacted segment whose size has changed may be from a backup. Its batches prove nothing then.
+    fn may_be_other_version(&self, segment: &Segment, seal: &Seal) -> Result<bool, DiskError> {
+        let Some(checksums) = seal.checksums else { return Ok(false) };
+        if !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)? {
+            return Ok(true);
+        }
+        let file = TolerantFile(segment.file(&self.shared, &self.dir)?);
+        if segment.size > seal.size {
+            // Something may only have been appended to it.
+            return Ok(checksums.digest.is_some() && Digest::of(&file, seal.size)? != checksums.digest);
+        }
+        let view = segment.view(Offset::ZERO);
+        view.anchors(&self.shared, &self.dir, &file)?.may_be_other_version(&file, segment.size)
     }
 
     fn add_replaced(&self, segment: &Segment) {

@@ -12,8 +12,9 @@ use std::{collections::VecDeque, fmt, sync::Arc};
 
 use protocol::types::Offset;
 
+use super::{Step, Walk};
 use crate::{
-    disk::DiskError,
+    disk::{DiskError, DiskFile},
     index::{OffsetEntry, PageSource, PagedIndex},
 };
 
@@ -79,6 +80,27 @@ impl<'a> Anchors<'a> {
     /// Whether an index page with the anchors of gaps was unreadable.
     pub(super) fn is_incomplete(&self) -> bool {
         self.layout == Layout::Indexed && self.source.is_incomplete()
+    }
+
+    /// Whether a file that is shorter than its index describes may be an older version of a compacted segment.
+    ///
+    /// Such a version has the same offsets, but more records, so only the positions of its batches can reveal it. A
+    /// truncated file agrees with every anchor, and ends at one or inside a batch.
+    pub(crate) fn may_be_other_version(&mut self, file: &dyn DiskFile, size: u64) -> Result<bool, DiskError> {
+        let mut walk = Walk::headers(file, 0, size);
+        loop {
+            match walk.step()? {
+                Step::Batch(found) => {
+                    let is_across = self.first_from(found.position + 1)?.is_some_and(|it| it.position < found.end());
+                    if is_across {
+                        // Otherwise its length is corrupt.
+                        return walk.crc_is_valid(&found);
+                    }
+                }
+                Step::End => return Ok(self.first_from(size)?.is_none_or(|anchor| anchor.position > size)),
+                Step::Flaw(_) => return Ok(false),
+            }
+        }
     }
 
     /// The first anchor at or after `position`.

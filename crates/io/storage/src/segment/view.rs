@@ -93,20 +93,28 @@ impl SegmentView {
         file: &'a dyn DiskFile,
         from: Cursor,
     ) -> Result<Chain<'a>, DiskError> {
-        let source = PageSource::new(dir, self.known.base);
-        let anchors = if self.layout == Layout::Indexed {
-            let index = self.index(shared, dir, || Ok(file))?;
-            Anchors::new(index.layout, source, || Ok(Some(index)))
-        } else {
-            let load = || self.index.peek().map_or_else(|| self.read_index(shared, dir), |index| Ok(Some(index)));
-            Anchors::new(self.layout, source, load)
-        };
+        let anchors = self.anchors(shared, dir, file)?;
         let chain = Chain::new(file, from, self.size, self.known, anchors).around(&self.holes);
         Ok(if self.flags.is_unverifiable.load(Ordering::Relaxed) {
             chain.rejecting(self.unverifiable())
         } else {
             chain
         })
+    }
+
+    pub(crate) fn anchors<'a>(
+        &'a self,
+        shared: &'a Shared,
+        dir: &'a Path,
+        file: &'a dyn DiskFile,
+    ) -> Result<Anchors<'a>, DiskError> {
+        let source = PageSource::new(dir, self.known.base);
+        if self.layout == Layout::Indexed {
+            let index = self.index(shared, dir, || Ok(file))?;
+            return Ok(Anchors::new(index.layout, source, || Ok(Some(index))));
+        }
+        let load = || self.index.peek().map_or_else(|| self.read_index(shared, dir), |index| Ok(Some(index)));
+        Ok(Anchors::new(self.layout, source, load))
     }
 
     /// The index, from the cache or its files. If they are corrupt or missing, it is rebuilt from the batches.

@@ -125,6 +125,35 @@ fn truncated_batches_of_a_backup_are_repaired_although_they_have_other_boundarie
 }
 
 #[test]
+fn a_compacted_segment_from_before_a_merge_does_not_pass_for_a_truncated_one() {
+    let batch_of = |keys: &[u32]| {
+        let mut builder = BatchBuilder::new(Compression::default());
+        keys.iter().for_each(|key| builder.append(NOW, Some(&key.to_be_bytes()), Some(b"value"), &[]));
+        builder.build()
+    };
+    // Without index entries, and with some in an incomplete copy.
+    for (index_interval_bytes, missing_bytes) in [(4096, 0), (1, 0), (1, 5)] {
+        let config = LogConfig { index_interval_bytes, segment_bytes: 1 << 20, ..config(true) };
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config);
+        // Compaction removes the key 0 from the first segment, and leaves no offset gap.
+        for batches in [1..4, 4..12] {
+            batches.for_each(|key| _ = append(&mut log, &batch_of(&[key, 0, 200 + key])).unwrap());
+            log.roll(log.end(), NOW).unwrap();
+        }
+        sync(&mut log, SyncScope::Checkpoint);
+        let older = node.file(&segment_name(Offset::ZERO));
+        compact(&mut log);
+        node.stop(log);
+        assert!(older.len() < node.file(&segment_name(Offset::ZERO)).len());
+        write_file(&*node.disk, &node.path(&segment_name(Offset::ZERO)), &older[..older.len() - missing_bytes])
+            .unwrap();
+        let mut log = node.open(config);
+        assert_eq!(content(&node, &mut log).batches, [], "{index_interval_bytes}, {missing_bytes}");
+    }
+}
+
+#[test]
 fn a_corrupt_epoch_checkpoint_does_not_pass_for_a_backup() {
     let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { segment_bytes: 1, ..LogConfig::default() });
     let mut log = node.open(config);
