@@ -14,6 +14,7 @@
 //! hole 9223372036854775807 0 0 0 0 copied <offset>    how far the logs were compacted that they come from
 //! hole 9223372036854775807 0 0 0 0 gapless <offset>   no gap begins between here and the recovery point
 //! hole 9223372036854775807 0 0 0 0 skipped <offset>   the last hole that the producer state has skipped
+//! hole 9223372036854775807 0 0 0 0 lost <base> <crc>  a batch in a hole, whose header a partial repair has removed
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
 //! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
 //! hole 9223372036854775807 0 0 0 0 trust <bounded from> <exact from> <from> <to>
@@ -40,7 +41,7 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, OffsetRange, Timestamp, TopicPartition, Uuid},
 };
 
@@ -97,6 +98,8 @@ pub(crate) struct Listed {
     pub(crate) swap: PendingSwap,
     /// Each with the base offset of its segment.
     pub(crate) holes: Vec<(Offset, Hole)>,
+    /// See [`Repair::lost_batches`](crate::Repair::lost_batches).
+    pub(crate) lost_batches: SortedSet<(Offset, u32)>,
     pub(crate) stale: Option<OffsetRange>,
 }
 
@@ -167,6 +170,12 @@ impl Listed {
         self.source_cleaned = self.source_cleaned.min(to);
     }
 
+    /// Once its hole is filled, compaction may change a batch, and its old version must not come back.
+    fn forget_found_batches(&mut self) {
+        let holes = || self.holes.iter().map(|(_, hole)| hole).filter(|hole| hole.flaw != Flaw::Replaced);
+        self.lost_batches.retain(|(base, _)| holes().any(|hole| hole.offsets.contains(base)));
+    }
+
     fn to_bytes(&self, generation: Uuid) -> Vec<u8> {
         let Self { first, sealed_to, purged, epoch_trust, .. } = self;
         let mut text = format!("milena.segments 1 {generation} {first} {sealed_to} {purged}\n");
@@ -193,6 +202,9 @@ impl Listed {
             if *flaw == Flaw::Replaced {
                 text += " replaced";
             }
+        }
+        for (base, crc) in &self.lost_batches {
+            _ = write!(text, "\n{EXTENSION_PREFIX}lost {base} {crc}");
         }
         if let Some(cleaned) = self.cleaned {
             _ = write!(text, "\n{EXTENSION_PREFIX}cleaned {cleaned}");
@@ -252,6 +264,7 @@ impl Listed {
                     let flaw = if flaw == ["replaced"] { Flaw::Replaced } else { Flaw::Missing };
                     listed.holes.push((offset(base)?, Hole { positions, offsets, flaw }));
                 }
+                ["lost", base, crc] => _ = listed.lost_batches.insert((offset(base)?, crc.parse().ok()?)),
                 ["cleaned", to] => listed.cleaned = Some(offset(to)?),
                 ["copied", to] => listed.source_cleaned = offset(to)?,
                 ["gapless", from] => listed.gapless_from = Some(offset(from)?),
@@ -444,6 +457,13 @@ impl SegmentList {
         self.state.lock().as_ref()?.listed.bounds()
     }
 
+    /// See [`Listed::lost_batches`].
+    pub(crate) fn lost_batches(&self, offsets: &OffsetRange) -> SortedSet<(Offset, u32)> {
+        let within =
+            |state: &State| state.listed.lost_batches.range((offsets.start, 0)..(offsets.end, 0)).copied().collect();
+        self.state.lock().as_ref().map(within).unwrap_or_default()
+    }
+
     /// Checks that the file is intact, and that the leader epoch checkpoint agrees with it.
     pub(crate) fn verify_files(&self, shared: &Shared, dir: &Path) {
         let mut state = self.state.lock();
@@ -482,6 +502,7 @@ impl SegmentList {
         let mut state = self.state.lock();
         let state = state.as_mut()?;
         change(&mut state.listed);
+        state.listed.forget_found_batches();
         state.is_saved = false;
         Some(state.listed.to_bytes(shared.generation()?))
     }
@@ -504,6 +525,7 @@ impl State {
     fn update(&mut self, shared: &Shared, dir: &Path, change: impl FnOnce(&mut Listed)) -> Result<(), DiskError> {
         let before = self.listed.clone();
         change(&mut self.listed);
+        self.listed.forget_found_batches();
         self.is_saved &= self.listed == before;
         self.save(shared, dir)
     }
@@ -582,6 +604,7 @@ mod tests {
                 seal(33, Some(Checksums { digest: None, largest: None, layout: Layout::Contiguous, ..checksums })),
             )),
             holes: vec![(Offset(10), hole(Flaw::Missing)), (Offset(10), hole(Flaw::Replaced))],
+            lost_batches: [(Offset(11), u32::MAX)].into_iter().collect(),
             stale: Some(Offset(11)..Offset(i64::MAX)),
             ..Listed::default()
         };

@@ -49,6 +49,8 @@ pub struct CleanedGroup {
     pub(crate) made: Vec<CleanedSegment>,
     /// Below this offset, the new segments may lack tombstones and transaction markers.
     pub(crate) purged: Offset,
+    /// The [lost batches](crate::Repair::lost_batches) that a repair has not found.
+    pub(crate) lost_batches: Vec<(Offset, u32)>,
 }
 
 impl CleanedGroup {
@@ -261,6 +263,7 @@ impl GroupWriter {
             sources: mem::take(&mut self.sources),
             made: mem::take(&mut self.made),
             purged: self.purged,
+            lost_batches: Vec::new(),
         })
     }
 

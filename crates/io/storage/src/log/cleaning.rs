@@ -275,7 +275,7 @@ impl Log {
         let old = group.sources.iter().map(|source| source.base).collect();
         let new = group.made.iter().map(|made| (made.segment.base, made.kinds.clone())).collect();
         self.note_purged(group.purged);
-        let list = self.list_swap(group.made.iter().map(|made| &made.segment));
+        let list = self.list_swap(group.made.iter().map(|made| &made.segment), group.lost_batches);
         let swap = Swap::new(group.shared, group.dir, old, new, self.config.file_delete_delay_ms, list);
         let made = group.made.into_iter().map(|mut made| {
             made.segment.pin(made.file);

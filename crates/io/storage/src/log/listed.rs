@@ -471,10 +471,15 @@ impl Log {
     }
 
     /// What a swap that installs these segments has to record.
-    pub(super) fn list_swap<'a>(&self, segments: impl Iterator<Item = &'a Segment> + Clone) -> ListSwap {
+    pub(super) fn list_swap<'a>(
+        &self,
+        segments: impl Iterator<Item = &'a Segment> + Clone,
+        lost_batches: Vec<(Offset, u32)>,
+    ) -> ListSwap {
         ListSwap {
             list: Arc::clone(&self.list),
             holes: segments.clone().flat_map(holes_of).collect(),
+            lost_batches,
             seals: segments.map(|segment| (segment.base, segment.listed())).collect(),
             purged: self.purged,
             cleaned: self.config.compact.then(|| self.first_dirty()),
@@ -573,6 +578,7 @@ pub(crate) struct ListSwap {
     /// The new segments, oldest first.
     seals: Vec<(Offset, Seal)>,
     holes: Vec<(Offset, Hole)>,
+    lost_batches: Vec<(Offset, u32)>,
     purged: Offset,
     /// A repair may have lowered these.
     cleaned: Option<Offset>,
@@ -591,6 +597,7 @@ impl ListSwap {
         self.list.revoke(shared, dir, |listed| {
             listed.begin_swap(&self.offsets(), &self.seals);
             listed.holes.extend(self.holes.iter().cloned());
+            listed.lost_batches.extend(&self.lost_batches);
             (listed.purged, listed.cleaned) = (listed.purged.max(self.purged), self.cleaned);
             listed.source_cleaned = self.source_cleaned;
             listed.stale = union(listed.stale.take(), self.stale.clone());

@@ -35,6 +35,7 @@ use crate::{
     epochs::EpochCheck,
     names::Kind,
     scan::{Flaw, chain::Hole},
+    segment_list::SegmentList,
     txn_index::AbortedTxn,
 };
 
@@ -57,6 +58,7 @@ pub enum NextRepair {
 #[derive(Debug)]
 pub struct Repair {
     target: Target,
+    list: Arc<SegmentList>,
     sources: Vec<Source>,
     /// The segment whose intact batches are kept; `None` for a replacement.
     local: Option<Arc<dyn DiskFile>>,
@@ -365,6 +367,7 @@ impl Log {
                 floor: 0,
                 gaps: self.may_have_gaps(),
             },
+            list: Arc::clone(&self.list),
             sources: segments.iter().map(|segment| segment.source(segment.next_offset)).collect(),
             local: None,
             is_unlinked: false,

@@ -5,8 +5,15 @@
 //! - A corrupt batch usually keeps its header. A batch with the same offset and CRC is the lost one, whatever else its
 //!   source has kept or purged.
 //! - The segment's digest shows when all batches are back. The other offsets of the holes were gaps before.
+//!
+//! A partial repair replaces the segment and its digest. So it first narrows its holes to the lost batches, and records
+//! those in the segment list.
 
-use protocol::{records::BatchHeader, sorted::SortedSet, types::Offset};
+use protocol::{
+    records::BatchHeader,
+    sorted::SortedSet,
+    types::{Offset, OffsetRange},
+};
 
 use super::{Repair, giving_up::UNCHANGED};
 use crate::{
@@ -20,46 +27,84 @@ use crate::{
 const LOST_BATCHES_MAX: usize = 1 << 16;
 
 impl Repair {
-    /// The base offset and CRC in each header that is left in the holes. Either may be corrupt.
+    /// The base offset and CRC of each batch in the holes whose header is left, or was until a partial repair. Either
+    /// may be corrupt.
     ///
     /// # Errors
     /// The disk failed.
     pub fn lost_batches(&self) -> Result<SortedSet<(Offset, u32)>, DiskError> {
-        let mut batches = SortedSet::new();
-        let Some(file) = self.local.clone().filter(|_| self.has_gaps()).map(TolerantFile) else { return Ok(batches) };
-        // The batches of a replaced segment may be outdated themselves.
-        for hole in self.sources[0].view.holes.iter().filter(|hole| hole.flaw != Flaw::Replaced) {
-            let mut walk = Walk::headers(&file, hole.positions.start, hole.positions.end);
-            while batches.len() < LOST_BATCHES_MAX
-                && let Step::Batch(found) = walk.step()?
-            {
-                batches.insert((found.header.base_offset, found.header.crc));
-            }
-        }
+        let mut batches = self.list.lost_batches(&self.offsets());
+        batches.extend(self.lost_headers()?.iter().map(|header| (header.base_offset, header.crc)));
         Ok(batches)
     }
 
-    /// Ends the search for the remaining offsets if the segment's digest shows that it never had them.
+    fn lost_headers(&self) -> Result<Vec<BatchHeader>, DiskError> {
+        let mut headers = Vec::new();
+        let Some(file) = self.local.clone().filter(|_| self.has_gaps()).map(TolerantFile) else { return Ok(headers) };
+        // The batches of a replaced segment may be outdated themselves.
+        for hole in self.sources[0].view.holes.iter().filter(|hole| hole.flaw != Flaw::Replaced) {
+            let mut walk = Walk::headers(&file, hole.positions.start, hole.positions.end);
+            while headers.len() < LOST_BATCHES_MAX
+                && let Step::Batch(found) = walk.step()?
+            {
+                headers.push(found.header);
+            }
+        }
+        Ok(headers)
+    }
+
+    /// Ends the search for the offsets that the segment never had, if its digest shows which those are.
     ///
     /// # Errors
     /// As for [`add`](Self::add).
     pub fn accept_own_gaps(&mut self) -> Result<(), CleanError> {
-        let view = &self.sources[0].view;
-        if !view.known.gaps || self.added_bytes() == 0 || self.has_unverified() || self.holes().is_empty() {
+        let holes = self.holes();
+        if !self.sources[0].view.known.gaps || !self.has_progress() || self.has_unverified() || holes.is_empty() {
             return Ok(());
         }
-        let (mut digest, mut last_base) = (Digest::default(), Offset::ZERO);
-        let is_valid = self.each_header(|header| {
-            digest.add(header);
-            last_base = header.base_offset;
-        })?;
-        if !is_valid || view.digest() != Some(digest.0) {
-            return Ok(());
-        }
+        let offsets_of = |header: &BatchHeader| {
+            header.base_offset..Offset(header.base_offset.0.saturating_add(i64::from(header.last_offset_delta) + 1))
+        };
+        let mut lost = self.lost_headers()?;
+        lost.retain(|header| holes.iter().any(|hole| is_within(&offsets_of(header), hole)));
+        let last_base = match self.confirm_by_digest(&[])? {
+            Some(last_base) => {
+                lost.clear();
+                last_base
+            }
+            None => self.confirm_by_digest(&lost)?.unwrap_or_default(),
+        };
         // The digest does not change with a batch at offset 0 in epoch 0. Nor does it cover the offsets after the last
         // batch, where an earlier repair may have left a hole.
-        let mut gaps = self.holes().into_iter().filter(|gap| gap.start > Offset::ZERO && gap.end <= last_base);
-        gaps.try_for_each(|gap| self.add(gap, &[], UNCHANGED))
+        for hole in holes.into_iter().filter(|hole| hole.start < last_base) {
+            let mut start = hole.start;
+            let batches = lost.iter().map(offsets_of).filter(|batch| is_within(batch, &hole));
+            for batch in batches.chain(std::iter::once(hole.end..hole.end)) {
+                if Offset::ZERO < start && start < batch.start && batch.start <= last_base {
+                    self.add(start..batch.start, &[], UNCHANGED)?;
+                }
+                start = batch.end;
+            }
+        }
+        Ok(())
+    }
+
+    /// The base offset of the last batch, if the segment consisted of the intact, the added and the `lost` batches.
+    fn confirm_by_digest(&self, lost: &[BatchHeader]) -> Result<Option<Offset>, DiskError> {
+        let (mut digest, mut last_base) = (Digest::default(), Offset::ZERO);
+        let mut add = |header: &BatchHeader| {
+            digest.add(header);
+            last_base = header.base_offset;
+        };
+        let mut lost = lost.iter().peekable();
+        let is_valid = self.each_header(|header| {
+            while let Some(before) = lost.next_if(|lost| lost.base_offset < header.base_offset) {
+                add(before);
+            }
+            add(header);
+        })?;
+        lost.for_each(add);
+        Ok((is_valid && self.sources[0].view.digest() == Some(digest.0)).then_some(last_base))
     }
 
     /// Calls `each` for the intact and the added batches, in order. Returns whether all headers are valid.
@@ -86,4 +131,8 @@ impl Repair {
         }
         Ok(true)
     }
+}
+
+fn is_within(inner: &OffsetRange, outer: &OffsetRange) -> bool {
+    outer.start <= inner.start && inner.start < inner.end && inner.end <= outer.end
 }

@@ -47,12 +47,13 @@ impl Repair {
     /// [suspect](crate::LogDir::take_suspects). Everything written is deleted, unless the disk fails.
     pub fn write(&self, pace: Pace<'_>) -> Result<CleanedGroup, CleanError> {
         self.check_space(0)?;
+        let lost_batches = self.lost_batches()?.into_iter().collect();
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
         writer.purged = self.purged.min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;
-            writer.finish()
+            Ok(CleanedGroup { lost_batches, ..writer.finish()? })
         });
         written.map_err(|error| {
             writer.discard();

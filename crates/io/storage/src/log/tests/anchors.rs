@@ -299,3 +299,32 @@ fn a_corrupt_last_offset_does_not_move_the_start_of_a_known_hole() {
     repair(&mut log, &before.batches, &NOTHING, false);
     assert_eq!(content(&node, &mut log), before);
 }
+
+#[test]
+fn a_partial_repair_keeps_what_identifies_the_lost_batch() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config, size) = sealed(&disk);
+    let mut log = node.open(config);
+    let before = content(&node, &mut log);
+    [1, 4].into_iter().for_each(|batch| disk.flip_bit(&node.path(FILE), batch * size + 70, 0));
+    content(&node, &mut log);
+    let next_repair = |log: &mut Log| match log.next_repair(Offset::ZERO, NOW).unwrap() {
+        NextRepair::Job(repair) => repair,
+        other => panic!("{other:?}"),
+    };
+    let mut partial = next_repair(&mut log);
+    let (offsets, bytes) = &before.batches[1];
+    partial.add(offsets.clone(), bytes, (Offset::ZERO, Offset::ZERO)).unwrap();
+    partial.accept_own_gaps().unwrap();
+    assert!(log.begin_repair(&mut partial).unwrap());
+    let Installed::Swap(swap) = log.install_repair(&partial, partial.write(&mut |_| true).unwrap()) else { panic!() };
+    log.swapped(&swap, swap.run().map(drop)).unwrap();
+    node.stop(log);
+
+    let mut log = node.open(config);
+    let crc = BatchHeader::read(&before.batches[4].1).unwrap().crc;
+    assert_eq!(holes(&log), [(Offset(8), Offset(9))], "the gaps around the batch are not lost");
+    assert_eq!(Vec::from_iter(next_repair(&mut log).lost_batches().unwrap()), [(Offset(8), crc)]);
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert!(log.list.lost_batches(&(Offset::ZERO..log.end())).is_empty());
+}
