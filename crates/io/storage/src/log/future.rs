@@ -6,7 +6,7 @@
 //!
 //! [`super::moving`] describes how it is created and how it gets its final name.
 
-use std::path::Path;
+use std::{io::ErrorKind, path::Path, sync::Arc};
 
 use protocol::{
     records::next_stored,
@@ -40,6 +40,9 @@ pub enum CopyError {
     /// The copy cannot be written. It [may work later](AppendError::may_pass).
     #[error("the copy cannot be written: {0}")]
     Target(AppendError),
+    /// A file that the log has set aside cannot be read. Only an operator may give it up.
+    #[error("{0}; move that file out of the partition's directory, and try again")]
+    SetAside(Arc<str>),
 }
 
 impl From<ReadError> for CopyError {
@@ -157,10 +160,10 @@ impl FutureLog {
 
     fn copy_set_aside(&mut self, step: &SetAsideStep) -> Result<u64, CopyError> {
         match self.set_aside.advance(step, &self.log.shared, &self.log.dir) {
-            // The log has renamed or deleted that file meanwhile.
-            Err(error) if error.is_missing() && error.path.starts_with(&step.dir) => Ok(0),
             Err(error) if error.path.starts_with(&step.dir) && !error.is_shortage() => {
-                Err(ReadError::Unreadable(error.to_string().into()).into())
+                // The log may have renamed, deleted or rewritten that file meanwhile.
+                let has_changed = error.is_missing() || error.source.kind() == ErrorKind::UnexpectedEof;
+                if has_changed { Ok(0) } else { Err(CopyError::SetAside(error.to_string().into())) }
             }
             copied => Ok(self.on_disk(copied)?),
         }

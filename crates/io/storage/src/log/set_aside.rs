@@ -11,7 +11,7 @@ use std::{
 use protocol::sorted::SortedMap;
 
 use crate::{
-    disk::{Disk, DiskError, DiskFile, FileRange, Open, TolerantFile},
+    disk::{Disk, DiskError, DiskFile, FileRange, Open},
     names::{FileName, parse_file_name},
     shared::Shared,
 };
@@ -34,6 +34,8 @@ pub(super) struct SetAsideCopy {
     /// The version of the log's files that the copy has on disk.
     pub(super) version: Option<u64>,
     partial: Option<PartialFile>,
+    /// The names of the files to copy next.
+    queue: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -48,12 +50,13 @@ impl SetAsideCopy {
     /// Copies a part of one file to the directory `to`, and returns the number of bytes.
     pub(super) fn advance(&mut self, step: &SetAsideStep, shared: &Shared, to: &Path) -> Result<u64, DiskError> {
         let disk = &*shared.disk;
-        if self.partial.is_none() {
-            self.partial = next_file(disk, &step.dir, to)?;
-        }
         let Some(mut partial) = self.partial.take() else {
-            disk.sync_dir(to)?;
-            self.version = Some(step.version);
+            if let Some(name) = self.queue.pop() {
+                self.partial = Some(PartialFile::open(disk, name, &step.dir, to)?);
+            } else {
+                self.queue = compare(disk, &step.dir, to)?;
+                self.version = self.queue.is_empty().then_some(step.version);
+            }
             return Ok(0);
         };
         let position = partial.remaining.start;
@@ -74,19 +77,21 @@ impl SetAsideCopy {
     }
 }
 
-/// Opens the first file that `to` lacks. If there is none, deletes the files that `from` no longer has.
-fn next_file(disk: &dyn Disk, from: &Path, to: &Path) -> Result<Option<PartialFile>, DiskError> {
+impl PartialFile {
+    fn open(disk: &dyn Disk, name: String, from: &Path, to: &Path) -> Result<Self, DiskError> {
+        let source = disk.open(&from.join(&name), Open::ReadOnly)?;
+        Ok(Self { name, remaining: 0..source.size()?, source, target: disk.open(&to.join(PARTIAL_NAME), Open::Empty)? })
+    }
+}
+
+/// Returns the files that `to` lacks, and deletes those that `from` no longer has.
+fn compare(disk: &dyn Disk, from: &Path, to: &Path) -> Result<Vec<String>, DiskError> {
     let (wanted, copied) = (sizes(disk, from)?, sizes(disk, to)?);
-    let Some((name, size)) = wanted.iter().find(|(name, size)| copied.get(*name) != Some(size)) else {
-        let mut obsolete = copied.keys().filter(|name| !wanted.contains_key(*name));
-        return obsolete.try_for_each(|name| disk.unlink(&to.join(name))).map(|()| None);
-    };
-    Ok(Some(PartialFile {
-        name: name.clone(),
-        source: Arc::new(TolerantFile(disk.open(&from.join(name), Open::ReadOnly)?)),
-        target: disk.open(&to.join(PARTIAL_NAME), Open::Empty)?,
-        remaining: 0..*size,
-    }))
+    copied.keys().filter(|name| !wanted.contains_key(*name)).try_for_each(|name| disk.unlink(&to.join(name)))?;
+    if !copied.is_empty() {
+        disk.sync_dir(to)?;
+    }
+    Ok(wanted.iter().filter(|(name, size)| copied.get(*name) != Some(size)).map(|(name, _)| name.clone()).collect())
 }
 
 fn sizes(disk: &dyn Disk, dir: &Path) -> Result<SortedMap<String, u64>, DiskError> {
@@ -97,5 +102,6 @@ fn sizes(disk: &dyn Disk, dir: &Path) -> Result<SortedMap<String, u64>, DiskErro
     };
     let names = entries.into_iter().map(|entry| entry.name);
     let names = names.filter(|name| matches!(parse_file_name(name), FileName::Outdated | FileName::SetAside));
-    names.map(|name| Ok((name.clone(), disk.size(&dir.join(name))?))).collect()
+    let sizes = names.map(|name| Ok((name.clone(), disk.size(&dir.join(name))?)));
+    sizes.filter(|size| !size.as_ref().is_err_and(DiskError::is_missing)).collect()
 }

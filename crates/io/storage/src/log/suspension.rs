@@ -45,6 +45,7 @@ impl Log {
         (self.verifications, self.rejected_first_batches, self.moving) =
             (old.verifications, old.rejected_first_batches, old.moving);
         (self.rewritten, self.sync.generation) = (old.rewritten + 1, old.sync.generation + 1);
+        self.preserved.version = old.preserved.version + 1;
     }
 }
 

@@ -264,3 +264,16 @@ fn files_that_were_set_aside_move_with_the_log() {
         assert_eq!((node.at, set_aside(&node)), (1, before));
     }
 }
+
+#[test]
+fn a_set_aside_file_that_cannot_be_read_stops_the_move() {
+    let (disk, _node, mut log, mut future) = half_moved();
+    log.truncate_preserving(Offset(3)).unwrap();
+    disk.fail(FaultRule {
+        path_contains: Some("/data/orders-0/milena.truncated-".into()),
+        times: u64::MAX,
+        ..FaultRule::default()
+    });
+    let error = (0..10).find_map(|_| copy(&mut log, &mut future).err()).expect("an error");
+    assert!(error.contains("milena.truncated-"), "{error}");
+}

@@ -503,7 +503,7 @@ fn failed(replicas: &ReplicaManager, work: Work, error: CopyError, now: Now) -> 
             stay(replicas, partition);
             Next::Over
         }
-        CopyError::Source(_) | CopyError::Target(_) => {
+        CopyError::Source(_) | CopyError::Target(_) | CopyError::SetAside(_) => {
             tracing::error!(target: LOG_TARGET, ?partition, to, %error, "cannot move a partition");
             Next::Stay(work)
         }
