@@ -19,7 +19,7 @@ use super::{Repair, giving_up::UNCHANGED};
 use crate::{
     compaction::CleanError,
     disk::{DiskError, DiskFile, TolerantFile},
-    scan::{Flaw, Step, Walk},
+    scan::{Flaw, Found, Step, Walk},
     segment::Digest,
 };
 
@@ -34,11 +34,11 @@ impl Repair {
     /// The disk failed.
     pub fn lost_batches(&self) -> Result<SortedSet<(Offset, u32)>, DiskError> {
         let mut batches = self.list.lost_batches(&self.offsets());
-        batches.extend(self.lost_headers()?.iter().map(|header| (header.base_offset, header.crc)));
+        batches.extend(self.lost_headers()?.iter().map(|found| (found.header.base_offset, found.header.crc)));
         Ok(batches)
     }
 
-    fn lost_headers(&self) -> Result<Vec<BatchHeader>, DiskError> {
+    fn lost_headers(&self) -> Result<Vec<Found>, DiskError> {
         let mut headers = Vec::new();
         let Some(file) = self.local.clone().filter(|_| self.has_gaps()).map(TolerantFile) else { return Ok(headers) };
         // The batches of a replaced segment may be outdated themselves.
@@ -47,7 +47,7 @@ impl Repair {
             while headers.len() < LOST_BATCHES_MAX
                 && let Step::Batch(found) = walk.step()?
             {
-                headers.push(found.header);
+                headers.push(found);
             }
         }
         Ok(headers)
@@ -65,7 +65,9 @@ impl Repair {
         let offsets_of = |header: &BatchHeader| {
             header.base_offset..Offset(header.base_offset.0.saturating_add(i64::from(header.last_offset_delta) + 1))
         };
-        let mut lost = self.lost_headers()?;
+        // Such a header of an old format does not show where its batch begins.
+        let lost = self.lost_headers()?.into_iter().filter(|found| !found.reaches_back());
+        let mut lost: Vec<_> = lost.map(|found| found.header).collect();
         lost.retain(|header| holes.iter().any(|hole| is_within(&offsets_of(header), hole)));
         let last_base = match self.confirm_by_digest(&[])? {
             Some(last_base) => {
