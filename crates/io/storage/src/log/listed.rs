@@ -379,8 +379,8 @@ impl Log {
             }
             return Ok(());
         }
-        if segment.may_have_gaps && segment.size > 0 && self.may_be_other_version(segment, seal)? {
-            self.add_replaced(segment);
+        if let Some(from) = self.find_other_version(segment, seal)? {
+            self.add_replaced_from(segment, from);
             return Ok(());
         }
         let mut scrub = self.scrub_of(segment, Cursor { position: 0, next: segment.base })?;
@@ -393,32 +393,37 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a compacted segment whose size has changed may be from a backup. Its batches prove nothing then.
-    fn may_be_other_version(&self, segment: &Segment, seal: &Seal) -> Result<bool, DiskError> {
-        let Some(checksums) = seal.checksums else { return Ok(false) };
+    /// From where on a compacted segment whose size has changed may be from a backup, so that its batches prove nothing.
+    fn find_other_version(&self, segment: &Segment, seal: &Seal) -> Result<Option<Cursor>, DiskError> {
+        let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0) else {
+            return Ok(None);
+        };
+        let view = segment.view(Offset::ZERO);
         if !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)? {
-            return Ok(true);
+            return Ok(Some(view.start()));
         }
         let file = TolerantFile(segment.file(&self.shared, &self.dir)?);
-        if segment.size > seal.size {
-            // Something may only have been appended to it.
-            return Ok(checksums.digest.is_some() && Digest::of(&file, seal.size)? != checksums.digest);
+        if segment.size < seal.size {
+            return view.anchors(&self.shared, &self.dir, &file)?.unconfirmed_end(&file, segment.size);
         }
-        let view = segment.view(Offset::ZERO);
-        view.anchors(&self.shared, &self.dir, &file)?.may_be_other_version(&file, segment.size)
+        let was_only_appended_to = checksums.digest.is_none() || Digest::of(&file, seal.size)? == checksums.digest;
+        Ok((!was_only_appended_to).then(|| view.start()))
     }
 
     fn add_replaced(&self, segment: &Segment) {
-        let hole =
-            Hole { positions: 0..segment.size, offsets: segment.base..segment.next_offset, flaw: Flaw::Replaced };
-        segment.add_hole(&self.shared, &self.dir, hole);
+        self.add_replaced_from(segment, Cursor { position: 0, next: segment.base });
+    }
+
+    fn add_replaced_from(&self, segment: &Segment, from: Cursor) {
+        let (positions, offsets) = (from.position..segment.size, from.next..segment.next_offset);
+        segment.add_hole(&self.shared, &self.dir, Hole { positions, offsets, flaw: Flaw::Replaced });
     }
 
     /// Adds a hole from the list, unless it has been repaired, for example by restoring the file from a backup.
     fn verify_listed_hole(&self, segment: &Segment, hole: &Hole) -> Result<(), DiskError> {
         if hole.flaw == Flaw::Replaced {
             if hole.positions.end == segment.size {
-                self.add_replaced(segment);
+                self.add_replaced_from(segment, Cursor { position: hole.positions.start, next: hole.offsets.start });
             }
             return Ok(());
         }

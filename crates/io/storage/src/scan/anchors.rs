@@ -12,7 +12,7 @@ use std::{collections::VecDeque, fmt, sync::Arc};
 
 use protocol::types::Offset;
 
-use super::{Step, Walk};
+use super::{Step, Walk, chain::Cursor};
 use crate::{
     disk::{DiskError, DiskFile},
     index::{OffsetEntry, PageSource, PagedIndex},
@@ -82,25 +82,28 @@ impl<'a> Anchors<'a> {
         self.layout == Layout::Indexed && self.source.is_incomplete()
     }
 
-    /// Whether a file that is shorter than its index describes may be an older version of a compacted segment.
+    /// Where the batches begin that the index does not confirm, in a compacted segment that has become shorter.
     ///
-    /// Such a version has the same offsets, but more records, so only the positions of its batches can reveal it. A
-    /// truncated file agrees with every anchor, and ends at one or inside a batch.
-    pub(crate) fn may_be_other_version(&mut self, file: &dyn DiskFile, size: u64) -> Result<bool, DiskError> {
-        let mut walk = Walk::headers(file, 0, size);
-        loop {
-            match walk.step()? {
-                Step::Batch(found) => {
-                    let is_across = self.first_from(found.position + 1)?.is_some_and(|it| it.position < found.end());
-                    if is_across {
-                        // Otherwise its length is corrupt.
-                        return walk.crc_is_valid(&found);
-                    }
-                }
-                Step::End => return Ok(self.first_from(size)?.is_none_or(|anchor| anchor.position > size)),
-                Step::Flaw(_) => return Ok(false),
+    /// The file may be a version from before a merge. That has the same offsets but more records, so only the position
+    /// of a later anchor shows that a batch is the current one. `None` if there is no such batch.
+    pub(crate) fn unconfirmed_end(&mut self, file: &dyn DiskFile, size: u64) -> Result<Option<Cursor>, DiskError> {
+        let (mut walk, mut confirmed) =
+            (Walk::headers(file, 0, size), Cursor { position: 0, next: self.source.base() });
+        let mut has_batches = false;
+        while let Step::Batch(found) = walk.step()? {
+            has_batches = true;
+            let Some(anchor) = self.first_from(found.position)?.filter(|it| it.position < found.end()) else {
+                continue;
+            };
+            let is_confirmed = anchor.position == found.position && anchor.next == found.header.next_offset();
+            if !is_confirmed {
+                break;
+            }
+            if walk.crc_is_valid(&found)? {
+                confirmed = found.into();
             }
         }
+        Ok(has_batches.then_some(confirmed))
     }
 
     /// The first anchor at or after `position`.

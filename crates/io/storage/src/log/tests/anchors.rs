@@ -328,3 +328,18 @@ fn a_partial_repair_keeps_what_identifies_the_lost_batch() {
     repair(&mut log, &before.batches, &NOTHING, false);
     assert!(log.list.lost_batches(&(Offset::ZERO..log.end())).is_empty());
 }
+
+#[test]
+fn a_truncated_compacted_segment_is_served_up_to_its_last_anchor() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config, size) = sealed(&disk);
+    disk.open(&node.path(FILE), Open::Existing).unwrap().truncate(5 * size as u64).unwrap();
+    for _ in 0..2 {
+        let mut log = node.open(config);
+        assert_eq!(served(&node, &mut log), COMPACTED[..4]);
+        node.stop(log);
+    }
+    let mut log = node.open(config);
+    repair(&mut log, &Vec::new(), &(Offset(0)..Offset(13)), true);
+    assert_eq!(served(&node, &mut log)[..5], COMPACTED[..5], "a discard keeps the rest");
+}

@@ -131,8 +131,8 @@ fn a_compacted_segment_from_before_a_merge_does_not_pass_for_a_truncated_one() {
         keys.iter().for_each(|key| builder.append(NOW, Some(&key.to_be_bytes()), Some(b"value"), &[]));
         builder.build()
     };
-    // Without index entries, and with some in an incomplete copy.
-    for (index_interval_bytes, missing_bytes) in [(4096, 0), (1, 0), (1, 5)] {
+    // With and without index entries, and also as an incomplete copy.
+    for (index_interval_bytes, missing_bytes) in [(4096, 0), (4096, 5), (1, 0), (1, 5)] {
         let config = LogConfig { index_interval_bytes, segment_bytes: 1 << 20, ..config(true) };
         let mut node = Node::new(&FaultDisk::new(1));
         let mut log = node.open(config);

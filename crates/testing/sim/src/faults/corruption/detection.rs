@@ -64,10 +64,8 @@ impl World {
             return None;
         }
         faults.needs_list |= may_fill_gap;
-        // A file that ends with a whole batch looks like the segment before compaction merged it with the next ones.
-        let ends_with_batch = |size| segment.batches.iter().any(|batch| batch.bytes.end == size);
-        faults.is_outdated |=
-            committed.may_have_gaps() && matches!(target.change, Change::Truncate(size) if ends_with_batch(size));
+        // The file could be the segment from before a merge. Only index entries rule that out, and it may have none.
+        faults.is_outdated |= committed.may_have_gaps() && matches!(target.change, Change::Truncate(_));
         let is_in_payload = target.bytes.start + HEADER_SIZE <= written.start && written.end <= target.bytes.end;
         faults.add(&target.change.bytes(), !is_in_payload);
         if let [.., before, last] = &segment.batches[..]
