@@ -1,6 +1,9 @@
 //! The events of a run. They are formatted only in a replay, which yields the same run.
 
-use std::fmt;
+use std::{
+    fmt,
+    io::{self, Write},
+};
 
 use crate::random::{FNV_OFFSET, mix};
 
@@ -18,8 +21,11 @@ impl Trace {
 
     pub(crate) fn line(&mut self, at_ns: u64, line: fmt::Arguments<'_>) {
         self.digest = mix(self.digest, at_ns);
-        if let Some(label) = self.label {
-            println!("{:>12.6} {label}{line}", at_ns as f64 / 1e9);
+        if let Some(label) = self.label
+            && writeln!(io::stdout(), "{:>12.6} {label}{line}", at_ns as f64 / 1e9).is_err()
+        {
+            // The reader, such as `head`, has gone. A panic would be reported as a failure of the seed.
+            std::process::exit(1);
         }
     }
 
