@@ -251,6 +251,13 @@ impl Replica {
         self.faults.get(&segment.file.inode).cloned().unwrap_or_default()
     }
 
+    /// The offset after its last batch that is intact or uncommitted, or the base of its last segment.
+    pub(crate) fn end(&self) -> i64 {
+        let Some(last) = self.segments.last() else { return 0 };
+        let batch = last.batches.iter().rfind(|batch| !matches!(batch.state, State::Altered));
+        batch.map_or(last.base, |batch| batch.offsets.end)
+    }
+
     /// The intact batches of its segments, in order.
     pub(crate) fn intact(&self) -> impl DoubleEndedIterator<Item = &Batch> {
         self.segments.iter().flat_map(|segment| &segment.batches).filter(|batch| batch.is_intact())

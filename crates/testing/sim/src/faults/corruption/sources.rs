@@ -14,6 +14,8 @@ impl World {
         let committed = &self.history.ledger.logs[log];
         let starts = self.lasting_hosts(log).into_iter().map(|host| self.replicas[log].hosts[host].checked_start);
         let expired = starts.min().filter(|_| committed.retention_ms.is_some() || committed.is_mirrored).unwrap_or(0);
+        // A mirror may have started over at a lower offset since.
+        let expired = expired.min(committed.trim_requested);
         self.without_source(host, log, offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end)
     }
 
@@ -44,7 +46,10 @@ impl World {
             return false;
         }
         for &other in &others {
-            let has_lost_end = self.replicas[log].hosts[other].has_lost_end && self.flaw(other, log).is_some();
+            let replicas = &self.replicas[log].hosts;
+            // Even without required records, some replica has to know where the log ends.
+            let is_behind = || replicas[other].end() < replicas[host].end() || self.flaw(other, log).is_some();
+            let has_lost_end = replicas[other].has_lost_end && is_behind();
             self.replicas[log].hosts[other].has_lost_end = has_lost_end;
             if has_lost_end {
                 return false;
