@@ -61,6 +61,11 @@ impl<'a> PageSource<'a> {
         self.is_corrupt() || self.shortage.get().is_some()
     }
 
+    /// The shortage of file descriptors that has made a search skip a page since the last call.
+    pub(crate) fn take_shortage(&mut self) -> Option<DiskError> {
+        self.shortage.take()
+    }
+
     /// Whether all pages were intact.
     ///
     /// # Errors

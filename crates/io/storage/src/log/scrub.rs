@@ -292,7 +292,8 @@ impl Scrub {
         // The batches may show where the corruption is.
         (self.from, self.until) = (self.view.start(), None);
         self.verify_batches(u64::MAX);
-        if self.is_clean() && digest.is_some() {
+        // After a failure, such as a shortage of descriptors, the next pass tries again.
+        if self.is_clean() && !self.has_failed && digest.is_some() {
             self.found.push(self.deleted_batches().unwrap_or_else(|| self.view.unverifiable()));
         }
     }

@@ -79,7 +79,7 @@ impl<'a> Anchors<'a> {
 
     /// Whether an index page with the anchors of gaps was unreadable.
     pub(super) fn is_incomplete(&self) -> bool {
-        self.layout == Layout::Indexed && self.source.is_incomplete()
+        self.layout == Layout::Indexed && self.source.is_corrupt()
     }
 
     /// Where the batches begin that the index does not confirm, in a compacted segment that has become shorter.
@@ -116,6 +116,11 @@ impl<'a> Anchors<'a> {
         while self.ahead.pop_front_if(|entry| is_before(entry)).is_some() {}
         if self.ahead.is_empty() || position < self.ahead_of {
             self.ahead = index.offsets.next_entries(&self.source, is_before).into();
+            // Without its anchors, a whole segment can look unverifiable. That verdict would outlast the shortage.
+            if let Some(shortage) = self.source.take_shortage() {
+                self.ahead.clear();
+                return Err(shortage);
+            }
         }
         self.ahead_of = position;
         let anchor = self.ahead.front().map(|entry| Anchor {

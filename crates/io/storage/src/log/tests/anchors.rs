@@ -343,3 +343,20 @@ fn a_truncated_compacted_segment_is_served_up_to_its_last_anchor() {
     repair(&mut log, &Vec::new(), &(Offset(0)..Offset(13)), true);
     assert_eq!(served(&node, &mut log)[..5], COMPACTED[..5], "a discard keeps the rest");
 }
+
+#[test]
+fn a_shortage_of_descriptors_during_a_scrub_does_not_make_a_segment_unverifiable() {
+    for opens in 0..6 {
+        let disk = FaultDisk::new(1);
+        let (mut node, config, size) = sealed(&disk);
+        let mut log = node.open(config);
+        // In the leader epoch, so that the digest differs.
+        disk.flip_bit(&node.path(FILE), 4 * size + 13, 1);
+        let mut scrub = log.scrub(None).unwrap().unwrap();
+        disk.run_short(opens, 0);
+        scrub.run(u64::MAX);
+        disk.end_shortage();
+        log.apply_scrub(&scrub);
+        assert_eq!(served(&node, &mut log), [1, 3, 4, 5, 11, 12], "after {opens} opens");
+    }
+}
