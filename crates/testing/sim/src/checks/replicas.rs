@@ -110,6 +110,7 @@ impl World {
                 let elsewhere = self.records_elsewhere((i, p), host, &seen);
                 self.history.succeed(i, p, host, &seen, &elsewhere);
                 let log = &mut self.history.topics[i].partitions[p];
+                log.takeovers.push((now.0, end));
                 log.may_have_duplicates |= log.losses > 0 && start < end && seen.local_start == end;
             }
             if self.history.topics[i].allows_unclean_elections {

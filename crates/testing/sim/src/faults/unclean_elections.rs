@@ -38,11 +38,16 @@ impl World {
         let topic = self.history.topics.iter().find(|topic| topic.id == id);
         let topic = topic.ok_or_else(|| format!("topic {id} reports the lost offsets {lost:?} without a fault"))?;
         let (name, last) = (topic.name.clone(), lost.end.0 - 1);
-        if let Some(value) = topic.partitions[index as usize].value_at(last)
-            && let Some(holder) = self
-                .hosts
-                .iter()
-                .position(|host| host.logs(&image).records(&name, id, index).get(&last) == Some(&value))
+        let log = &topic.partitions[index as usize];
+        let has_record = |host: &Host, value| {
+            let logs = host.logs(&image);
+            // A producer's retry can put the same value at the same offset as in a replaced leader's log.
+            let is_replaced = |(own, _)| log.takeovers.iter().any(|(epoch, start)| *epoch > own && *start <= last);
+            logs.records(&name, id, index).get(&last) == Some(&value)
+                && !logs.reach(&name, id, index).is_some_and(is_replaced)
+        };
+        if let Some(value) = log.value_at(last)
+            && let Some(holder) = self.hosts.iter().position(|host| has_record(host, value))
         {
             return Err(format!("{name}-{index} waits for an unclean election, but host {holder} has offset {last}"));
         }

@@ -1,6 +1,6 @@
 //! What is known about a partition's log.
 
-use protocol::sorted::SortedMap;
+use protocol::{sorted::SortedMap, types::LeaderEpoch};
 
 use super::Records;
 
@@ -61,6 +61,8 @@ pub(crate) struct PartitionLog {
     /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch
     /// of each producer, so retries of earlier ones are written again, as in Apache Kafka.
     pub(crate) may_have_duplicates: bool,
+    /// Where the log ended when each leader took over.
+    pub(crate) takeovers: Vec<(LeaderEpoch, i64)>,
     /// By host: what its disk must still have.
     held: SortedMap<usize, Held>,
     /// Until when clients may get responses from a leader that an unclean election has replaced.
