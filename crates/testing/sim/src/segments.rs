@@ -151,6 +151,12 @@ impl Segment {
         RecordBatch::new(&self.file.content[batch.bytes.clone()]).expect("it was parsed before")
     }
 
+    /// The offset after its last batch that is intact or uncommitted, or else its base.
+    pub(crate) fn end(&self) -> i64 {
+        let last = self.batches.iter().rfind(|batch| !matches!(batch.state, State::Altered));
+        last.map_or(self.base, |batch| batch.offsets.end)
+    }
+
     /// A read fails for a whole page, so a bad sector also hides batches that were appended next to it.
     pub(crate) fn is_readable(&self) -> bool {
         self.file.bad_sectors.is_empty()
@@ -251,11 +257,8 @@ impl Replica {
         self.faults.get(&segment.file.inode).cloned().unwrap_or_default()
     }
 
-    /// The offset after its last batch that is intact or uncommitted, or the base of its last segment.
     pub(crate) fn end(&self) -> i64 {
-        let Some(last) = self.segments.last() else { return 0 };
-        let batch = last.batches.iter().rfind(|batch| !matches!(batch.state, State::Altered));
-        batch.map_or(last.base, |batch| batch.offsets.end)
+        self.segments.last().map_or(0, Segment::end)
     }
 
     /// The intact batches of its segments, in order.

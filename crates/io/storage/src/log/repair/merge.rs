@@ -130,7 +130,9 @@ impl Merge<'_> {
         let is_given_up = repair.given_up.iter().any(|offsets| hole.offsets.contains(&offsets.start));
         let undecided = repair.undecided_transactions(hole)?;
         // The source may have discarded records that only this unverified segment still has.
-        if !repair.unfilled(hole).is_empty() || is_given_up || !undecided.is_empty() || hole.flaw == Flaw::Replaced {
+        // Bytes beyond the segment's offsets may be batches from a backup, and nothing replaces them.
+        let may_have_records = hole.flaw == Flaw::Replaced || hole.offsets.is_empty();
+        if !repair.unfilled(hole).is_empty() || is_given_up || !undecided.is_empty() || may_have_records {
             self.keep_corrupt_bytes(hole)?;
         }
         for (start, piece) in repair.pieces.range(hole.offsets.clone()) {

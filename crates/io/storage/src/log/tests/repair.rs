@@ -268,6 +268,20 @@ fn every_fault_is_found_by_readers_and_repaired() {
 }
 
 #[test]
+fn a_repair_keeps_the_batches_that_overlap_the_next_segment() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+    let before = content(&node, &mut log);
+    let [first, second] = [0, 1].map(|at| format!("{:020}.log", log.segment_bases().nth(at).unwrap().0));
+    node.stop(log);
+    let excess = node.file(&second);
+    write_file(&*node.disk, &node.path(&first), &[node.file(&first), excess.clone()].concat()).unwrap();
+    let mut log = node.open(config(false));
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert_eq!(content(&node, &mut log), before);
+    assert!(node.files().iter().any(|name| name.starts_with("milena.corrupt-") && node.file(name) == excess));
+}
+
+#[test]
 fn a_crash_during_a_repair_neither_loses_a_batch_nor_hides_the_hole() {
     for is_compacted in [false, true] {
         for fault in [Fault::Flip(69, 0), Fault::Truncate(0), Fault::DeleteWithIndexes] {

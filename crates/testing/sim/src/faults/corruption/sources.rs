@@ -94,16 +94,18 @@ impl World {
         }
         let recovery_point = replica.saved_recovery_point(disk, committed);
         let (mut provided, mut offset) = (Vec::new(), None);
-        for segment in replica.segments.iter().filter(|segment| segment.is_readable()) {
-            if offset > Some(segment.base) {
-                // A backup has brought back a segment that covers this one, so the next start sets it aside.
+        for (at, segment) in replica.segments.iter().enumerate().filter(|(_, segment)| segment.is_readable()) {
+            // A backup may have brought back a segment that overlaps the next ones. The list decides which of them
+            // counts there, and the node sets the other aside.
+            if replica.segments[..at].iter().any(|earlier| earlier.end() > segment.base) {
                 continue;
             }
+            let limit = replica.segments.get(at + 1).map_or(recovery_point, |next| next.base.min(recovery_point));
             let unverifiable = replica.faults_of(segment).unverifiable(committed);
             let batches = segment.batches.iter().filter(|batch| !overlap(&batch.bytes, &unverifiable));
             // The offsets before a segment may have been in a file that was deleted.
             let mut end = (0, offset.filter(|_| !replica.was_corrupted).unwrap_or(segment.base));
-            for batch in batches.filter(|it| it.is_intact() && it.offsets.end <= recovery_point) {
+            for batch in batches.filter(|it| it.is_intact() && it.offsets.end <= limit) {
                 let gap = end.1..batch.offsets.start;
                 let is_compacted = end.0 == batch.bytes.start && !replica.holes.iter().any(|hole| overlap(hole, &gap));
                 provided.push(if is_compacted { gap.start } else { gap.end }..batch.offsets.end);
