@@ -282,9 +282,12 @@ impl Scrub {
 
     /// The digest also covers the leader epochs that the log has no exact record of.
     fn verify_digest(&mut self) {
-        let Some(expected) = self.view.digest().filter(|_| self.view.holes.is_empty() && self.is_clean()) else {
+        let Some(expected) = self.view.digest().filter(|_| self.is_clean()) else { return };
+        if !self.view.holes.is_empty() {
+            let file = TolerantFile(Arc::clone(&self.file));
+            self.found = self.view.unverified_epochs(&self.shared, &self.dir, &file, &self.epochs).unwrap_or_default();
             return;
-        };
+        }
         let digest = Digest::of(&*self.file, self.view.size).ok().flatten();
         if digest == Some(expected) {
             return;

@@ -12,6 +12,7 @@ use crate::{
     LogConfig,
     cache::Slot,
     disk::{DiskError, DiskFile},
+    epochs::EpochCheck,
     index::{PageSource, PagedIndex},
     scan::{
         Flaw, Found, Step, Walk,
@@ -78,6 +79,45 @@ impl SegmentView {
     pub(crate) fn contradicts_digest(&self, file: &dyn DiskFile) -> Result<bool, DiskError> {
         let Some(expected) = self.digest().filter(|_| !self.known.is_truncated) else { return Ok(false) };
         Ok(Digest::of(file, self.size)?.is_some_and(|found| found != expected))
+    }
+
+    /// The intact batches of a damaged segment whose leader epochs nothing verifies: they differ from the log's inexact
+    /// record, and the holes keep the digest from confirming them. A repair must not seal them with a new digest.
+    pub(crate) fn unverified_epochs(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        file: &dyn DiskFile,
+        epochs: &EpochCheck,
+    ) -> Result<Vec<Hole>, DiskError> {
+        let mut holes = Vec::<Hole>::new();
+        if self.digest().is_none() || epochs.is_exact(self.known.base) || Digest::of(file, self.size)? == self.digest()
+        {
+            return Ok(holes);
+        }
+        let mut chain = self.chain(shared, dir, file, self.start())?.with_epochs(epochs);
+        loop {
+            let found = match chain.step()? {
+                Link::Batch(found) => found,
+                Link::Hole(_) => continue,
+                Link::End | Link::Torn { .. } => return Ok(holes),
+            };
+            let header = found.header;
+            if found.is_legacy
+                || epochs.recorded(header.base_offset).is_none_or(|it| it == header.partition_leader_epoch)
+            {
+                continue;
+            }
+            match holes.last_mut().filter(|last| last.positions.end == found.position) {
+                Some(last) => (last.positions.end, last.offsets.end) = (found.end(), header.next_offset()),
+                // A discard keeps such batches, because a restore of the metadata leaves epochs like these.
+                None => holes.push(Hole {
+                    positions: found.position..found.end(),
+                    offsets: header.base_offset..header.next_offset(),
+                    flaw: Flaw::Replaced,
+                }),
+            }
+        }
     }
 
     /// The hole of a segment of which no batch can be verified.

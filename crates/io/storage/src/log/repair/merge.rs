@@ -108,6 +108,9 @@ impl Merge<'_> {
         if view.lacks_anchors() && !is_replaced && view.contradicts_digest(&**file)? {
             return Err(abort());
         }
+        if !view.unverified_epochs(&target.shared, &target.dir, &TolerantFile(Arc::clone(file)), epochs)?.is_empty() {
+            return Err(abort());
+        }
         let chain = view.chain(&target.shared, &target.dir, &**file, view.start())?;
         let mut chain = chain.with_epochs(epochs).reading_contents();
         loop {

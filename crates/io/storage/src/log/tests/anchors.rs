@@ -360,3 +360,22 @@ fn a_shortage_of_descriptors_during_a_scrub_does_not_make_a_segment_unverifiable
         assert_eq!(served(&node, &mut log), [1, 3, 4, 5, 11, 12], "after {opens} opens");
     }
 }
+
+#[test]
+fn a_repair_does_not_seal_a_wrong_epoch_that_only_the_digest_covered() {
+    let disk = FaultDisk::new(1);
+    let (mut node, config, size) = sealed(&disk);
+    run_earlier_release(&node);
+    let mut log = node.open(config);
+    scrub_all(&log);
+    reindex(&mut log);
+    let before = content(&node, &mut log);
+    // In a leader epoch and in a length.
+    [size + 15, 4 * size + 11].into_iter().for_each(|byte| disk.flip_bit(&node.path(FILE), byte, 1));
+    content(&node, &mut log);
+    let NextRepair::Job(early) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no hole") };
+    assert!(matches!(early.write(&mut |_| true), Err(crate::CleanError::Aborted)));
+    scrub_all(&log);
+    repair(&mut log, &before.batches, &NOTHING, false);
+    assert_eq!(content(&node, &mut log), before);
+}
