@@ -79,7 +79,11 @@ impl LogEnd {
     #[must_use]
     pub fn unavoidable_loss_from(&self, all: &[(BrokerId, Self)]) -> Option<Offset> {
         let is_unavoidable = all.iter().all(|(_, end)| end.lost_offsets(all).is_some());
-        self.lost_offsets(all).filter(|_| is_unavoidable).map(|lost| lost.start)
+        // A shorter log that ends in the same epoch is a prefix of this one, even if it knows of more commits.
+        let is_prefix =
+            |end: &&Self| end.epoch == self.epoch && end.epoch >= LeaderEpoch(0) && end.offset <= self.offset;
+        let prefixes = all.iter().map(|(_, end)| end).filter(is_prefix).chain([self]);
+        prefixes.filter_map(|end| Some(end.lost_offsets(all)?.start)).max().filter(|_| is_unavoidable)
     }
 
     /// The committed offsets that would be lost if this replica became the leader of `all`.

@@ -76,6 +76,18 @@ fn if_every_replica_lacks_committed_records_the_one_that_keeps_most_comes_first(
 }
 
 #[test]
+fn a_prefix_with_a_higher_high_watermark_does_not_come_before_the_longer_log() {
+    let lost_commit = Some(LostCommit { epoch: LeaderEpoch(2), offset: Offset(84) });
+    let end = |high_watermark, offset| LogEnd {
+        uncommitted: vec![(LeaderEpoch(1), Offset(high_watermark))],
+        ..LogEnd::new(LeaderEpoch(1), Offset(offset))
+    };
+    let emptied = LogEnd { lost_commit, ..LogEnd::new(LeaderEpoch::NONE, Offset::ZERO) };
+    let ends: Vec<_> = (1..).map(BrokerId).zip([emptied, end(62, 72), end(50, 74)]).collect();
+    assert_eq!([1, 2].map(|at| ends[at].1.unavoidable_loss_from(&ends)), [Some(Offset(62)); 2]);
+}
+
+#[test]
 fn a_short_log_that_has_lost_a_commit_does_not_lower_what_the_others_keep() {
     let lost_commit = Some(LostCommit { epoch: LeaderEpoch(2), offset: Offset(100) });
     let end = |offset| LogEnd::new(LeaderEpoch(1), Offset(offset));
