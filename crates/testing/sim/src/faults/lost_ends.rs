@@ -24,9 +24,11 @@ impl World {
                 let Some(dir) = self.replica_dir(&self.hosts[host].disk, host, (i, p)) else { continue };
                 let backup = self.hosts[host].backup.as_ref().map(|backup| backup.disk.clone());
                 let backup = backup.filter(|backup| self.replica_dir(backup, host, (i, p)).as_ref() == Some(&dir));
-                // That of a compacted log is repaired, which only the ledger can follow: see `Harm::RestoreBackup`.
-                let backup =
-                    backup.filter(|_| !self.plan.topic(&self.history.topics[i].name).is_some_and(Topic::is_compacted));
+                // Deleted keys and records that the partition has lost since become holes, whose repair only the ledger
+                // can follow: see `Harm::RestoreBackup`.
+                let topic = &self.history.topics[i];
+                let is_compacted = self.plan.topic(&topic.name).is_some_and(Topic::is_compacted);
+                let backup = backup.filter(|_| !is_compacted && topic.partitions[p].losses == 0);
                 if let Some(what) = self.lose_end(host, &dir, backup).expect("the disk works") {
                     (self.history.a_log_lost_its_end, self.hosts[host].has_lost_an_end) = (true, true);
                     self.history.topics[i].survives_rack_loss = false;
