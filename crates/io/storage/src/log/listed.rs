@@ -393,7 +393,7 @@ impl Log {
         Ok(())
     }
 
-    /// From where on a compacted segment whose size has changed may be from a backup, so that its batches prove nothing.
+    /// Where the batches begin that may come from a backup, in a compacted segment whose size has changed.
     fn find_other_version(&self, segment: &Segment, seal: &Seal) -> Result<Option<Cursor>, DiskError> {
         let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0) else {
             return Ok(None);
