@@ -163,7 +163,7 @@ fn two_disks_moved() -> TestNode {
 /// A node on which partition 0 is on its way to the other directory, and stays so.
 fn half_moved() -> TestNode {
     let node = two_disks();
-    node.moves.set(2);
+    node.moves.set(3);
     assert_eq!(send(&node, "t", 0, "/disk-b"), GOOD);
     node.work();
     assert_eq!(copies(&node), [("/disk-b".to_owned(), 0, 0)]);
@@ -259,7 +259,7 @@ fn a_copy_goes_with_its_topic_and_the_next_topic_of_the_name_has_nothing_of_it()
 #[test]
 fn a_partition_stays_where_it_is_if_the_directory_fails_that_it_goes_to() {
     // KAFKA-16297: also if the controller has already learnt that it is there.
-    for steps in [1, 2, 3] {
+    for steps in 1..=4 {
         let node = two_disks();
         node.moves.set(steps);
         assert_eq!(send(&node, "t", 0, "/disk-b"), GOOD);
@@ -299,7 +299,7 @@ fn a_move_that_was_granted_is_made_even_if_the_node_dies_before_it_begins() {
 fn a_log_whose_directory_is_gone_is_never_made_anew_where_its_copy_was() {
     for (turns, steps) in [false, true].into_iter().flat_map(|turns| (1..20).map(move |steps| (turns, steps))) {
         let node = two_disks();
-        node.moves.set(if turns { 4 } else { steps });
+        node.moves.set(if turns { 5 } else { steps });
         assert_eq!(send(&node, "t", 1, "/disk-a"), GOOD);
         node.work();
         if turns {
@@ -325,7 +325,7 @@ fn a_log_whose_directory_is_gone_is_never_made_anew_where_its_copy_was() {
 fn a_move_ends_if_the_log_cannot_be_opened_and_the_next_start_goes_on_with_it() {
     for skip in 0..10 {
         let node = two_disks();
-        node.moves.set(2);
+        node.moves.set(3);
         assert_eq!(send(&node, "t", 1, "/disk-a"), GOOD);
         node.work();
         let (disk, settings, now) = node.die();
