@@ -116,7 +116,7 @@ impl<'a> Anchors<'a> {
         while self.ahead.pop_front_if(|entry| is_before(entry)).is_some() {}
         if self.ahead.is_empty() || position < self.ahead_of {
             self.ahead = index.offsets.next_entries(&self.source, is_before).into();
-            // Without its anchors, a whole segment can look unverifiable. That verdict would outlast the shortage.
+            // Without its anchors, a whole segment can look unverifiable, and would stay marked after the shortage.
             if let Some(shortage) = self.source.take_shortage() {
                 self.ahead.clear();
                 return Err(shortage);
