@@ -277,7 +277,13 @@ async function sendAll (page, round, look, before) {
     if (!form.button) {
       assert.match(await shown(), /No changes have been made yet.*milena -b/s)
       await look(page)
+      const end = Date.now() + WAIT_TIMEOUT
       await press(page, 'Apply')
+      // As the write rates decay, a cluster can become balanced or unbalanced, which needs another review.
+      while (form.link === 'Balance' && (await shown()).includes('Review the updated preview.')) {
+        assert.ok(Date.now() < end, await shown())
+        await press(page, 'Apply')
+      }
     }
     assert.equal(await page.getByRole('status').count(), 1, await shown())
     assert.match(await page.getByRole('status').innerText(), form.status)
