@@ -10,7 +10,7 @@ use std::{
     path::Path,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -108,6 +108,10 @@ pub(crate) struct Flags {
     is_unverifiable: AtomicBool,
     /// Whether a read has checked the digest of a segment that [lacks anchors](SegmentView::lacks_anchors).
     pub(crate) has_checked_digest: AtomicBool,
+    /// An unexpected size of the file for which [`SegmentView::find_overwritten`] has nothing more to report.
+    explained_size: AtomicU64,
+    /// Whether it has found the segment's first unverifiable batches.
+    is_overwritten: AtomicBool,
     /// Whether an index file is corrupt or missing, or has no checksum yet.
     pub(crate) needs_reindex: AtomicBool,
     /// Whether a page of the index was unreadable while the segment was active. Only the index of a sealed segment can
@@ -178,7 +182,7 @@ impl Examined {
     /// Adds a damaged part, and returns whether any of it was new. It is merged with parts that it overlaps, because a
     /// search for the next intact batch may have gone beyond them.
     fn add(&mut self, mut hole: Hole) -> bool {
-        if self.holes.iter().any(|known| known.covers(&hole)) {
+        if self.holes.iter().any(|known| known.includes(&hole)) {
             return false;
         }
         let begin = self.holes.partition_point(|known| known.offsets.end <= hole.offsets.start);
@@ -562,6 +566,16 @@ impl Segment {
     /// Whether it has known holes.
     pub(crate) fn is_damaged(&self) -> bool {
         self.flags.has_holes.load(Ordering::Relaxed)
+    }
+
+    /// The holes for the segment list. The size of an overwritten file shows the next start that its batches are
+    /// unverifiable, unless the right file is back by then.
+    pub(crate) fn listed_holes(&self) -> Vec<Hole> {
+        let mut holes = self.holes();
+        if self.flags.is_overwritten.load(Ordering::Relaxed) {
+            holes.iter_mut().for_each(|hole| hole.flaw = Flaw::Missing);
+        }
+        holes
     }
 
     /// Adds a damaged part anywhere in the file. Returns whether any of it was new.

@@ -80,7 +80,8 @@ impl Log {
 
     /// All known holes, each with the base offset of its segment.
     pub(super) fn holes(&self) -> impl Iterator<Item = (Offset, Hole)> {
-        self.segments.iter().filter(|segment| segment.is_damaged()).flat_map(holes_of)
+        let damaged = self.segments.iter().filter(|segment| segment.is_damaged());
+        damaged.flat_map(|segment| segment.holes().into_iter().map(|hole| (segment.base, hole)))
     }
 
     /// Whether a segment has to be rewritten, because it has holes or its file was deleted.
@@ -92,8 +93,4 @@ impl Log {
     pub(super) fn must_rewrite(&self, segment: &Segment) -> bool {
         (segment.is_damaged() || segment.is_unlinked) && segment.next_offset > self.start
     }
-}
-
-pub(super) fn holes_of(segment: &Segment) -> impl Iterator<Item = (Offset, Hole)> {
-    segment.holes().into_iter().map(|hole| (segment.base, hole))
 }

@@ -16,7 +16,6 @@ use protocol::{
 
 use super::{
     DiskError, Log, OpenInput, OpenWarning,
-    holes::holes_of,
     preserve::corrupt_path,
     recovery::{EpochConflict, Listing, SMALL_FILE_MAX},
     transactions::union,
@@ -24,7 +23,7 @@ use super::{
 use crate::{
     checkpoint::Checkpoint,
     checksummed::verified_lines,
-    disk::{Open, TolerantFile, pass_missing, read_file},
+    disk::{Open, pass_missing, read_file},
     epochs::{EpochTrust, LeaderEpochs},
     log_dir::is_metadata,
     manifest::ListBounds,
@@ -33,7 +32,7 @@ use crate::{
         Flaw,
         chain::{Cursor, Hole},
     },
-    segment::{Digest, Seal, Segment},
+    segment::{Seal, Segment},
     segment_list::{self, Found, Listed, SegmentList},
     shared::Shared,
 };
@@ -379,7 +378,8 @@ impl Log {
             }
             return Ok(());
         }
-        if let Some(from) = self.find_other_version(segment, seal)? {
+        let (view, file) = (segment.view(Offset::ZERO), segment.file(&self.shared, &self.dir)?);
+        if let Some(from) = view.find_other_version(&self.shared, &self.dir, &file, seal)? {
             self.add_replaced_from(segment, from);
             return Ok(());
         }
@@ -391,23 +391,6 @@ impl Log {
             self.add_replaced(segment);
         }
         Ok(())
-    }
-
-    /// Where the batches begin that may come from a backup, in a compacted segment whose size has changed.
-    fn find_other_version(&self, segment: &Segment, seal: &Seal) -> Result<Option<Cursor>, DiskError> {
-        let Some(checksums) = seal.checksums.filter(|_| segment.may_have_gaps && segment.size > 0) else {
-            return Ok(None);
-        };
-        let view = segment.view(Offset::ZERO);
-        if !checksums.match_files(&*self.shared.disk, &self.dir, segment.base)? {
-            return Ok(Some(view.start()));
-        }
-        let file = TolerantFile(segment.file(&self.shared, &self.dir)?);
-        if segment.size < seal.size {
-            return view.anchors(&self.shared, &self.dir, &file)?.unconfirmed_end(&file, segment.size);
-        }
-        let was_only_appended_to = checksums.digest.is_none() || Digest::of(&file, seal.size)? == checksums.digest;
-        Ok((!was_only_appended_to).then(|| view.start()))
     }
 
     fn add_replaced(&self, segment: &Segment) {
@@ -501,10 +484,14 @@ impl Log {
             dir: self.dir.clone(),
             list: Arc::clone(&self.list),
             seals: stored.map(|segment| (segment.base, segment.listed())).collect(),
-            holes: self.holes().collect(),
+            holes: self.segments.iter().filter(|segment| segment.is_damaged()).flat_map(holes_of).collect(),
             stale: self.stale_on_disk(),
         }
     }
+}
+
+fn holes_of(segment: &Segment) -> impl Iterator<Item = (Offset, Hole)> {
+    segment.listed_holes().into_iter().map(|hole| (segment.base, hole))
 }
 
 /// The hole in place of an unlisted segment that should begin at `base`, if there is none.

@@ -200,11 +200,20 @@ impl Scrub {
 
     /// Returns where to continue; `None` at the end of the segment.
     pub(super) fn verify_batches(&mut self, budget: u64) -> Option<Cursor> {
+        match self.view.find_overwritten(&self.shared, &self.dir, &self.file) {
+            Ok(None) => {}
+            // The batches before the hole are verified once the log knows it.
+            Ok(Some(hole)) => {
+                self.found = vec![hole];
+                return Some(self.from);
+            }
+            Err(_) => self.has_failed = true,
+        }
         let is_damaged = !self.view.holes.is_empty();
         let (found, inside) = self.follow(&self.view, &*self.file, budget).unwrap_or_else(|_| {
             let followed = self.follow_tolerantly(budget);
             // The index cannot be read at the moment, so nothing is known.
-            self.has_failed = followed.is_err();
+            self.has_failed |= followed.is_err();
             let (mut found, inside) = followed.unwrap_or_default();
             let is_unexplained = |hole: &&mut Hole| !is_damaged && hole.flaw != Flaw::Replaced;
             found.iter_mut().filter(is_unexplained).for_each(|hole| hole.flaw = Flaw::Unreadable);

@@ -47,7 +47,12 @@ pub(crate) struct Hole {
 }
 
 impl Hole {
-    /// Whether `other` adds nothing to this hole.
+    /// Whether `other` adds nothing to this hole, not even that its batches may be outdated.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        self.covers(other) && (self.flaw == Flaw::Replaced || other.flaw != Flaw::Replaced)
+    }
+
+    /// Whether `other` adds no bytes or offsets to this hole.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         self.offsets.start <= other.offsets.start
             && self.offsets.end >= other.offsets.end

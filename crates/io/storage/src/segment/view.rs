@@ -7,11 +7,11 @@ use std::{
 
 use protocol::types::{Offset, Timestamp};
 
-use super::{Checksums, Digest, Flags, Index, Segment, load_index, note_largest};
+use super::{Checksums, Digest, Flags, Index, Seal, Segment, load_index, note_largest};
 use crate::{
     LogConfig,
     cache::Slot,
-    disk::{DiskError, DiskFile},
+    disk::{DiskError, DiskFile, TolerantFile},
     epochs::EpochCheck,
     index::{PageSource, PagedIndex},
     scan::{
@@ -33,6 +33,8 @@ pub(crate) struct SegmentView {
     layout: Layout,
     index: Arc<Slot<Arc<PagedIndex>>>,
     is_stored: bool,
+    /// Whether compaction may have written it, so that other versions of its file can exist.
+    may_be_rewritten: bool,
 }
 
 impl Segment {
@@ -52,6 +54,7 @@ impl Segment {
                 Index::Stored { slot, .. } => Arc::clone(slot),
             },
             is_stored: self.is_stored(),
+            may_be_rewritten: self.may_have_gaps,
         }
     }
 }
@@ -120,9 +123,60 @@ impl SegmentView {
         }
     }
 
+    /// Where the batches begin that may come from a backup, in a compacted segment whose file does not have the size
+    /// of its `seal`.
+    pub(crate) fn find_other_version(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        file: &Arc<dyn DiskFile>,
+        seal: &Seal,
+    ) -> Result<Option<Cursor>, DiskError> {
+        let (size, file) = (file.size()?, TolerantFile(Arc::clone(file)));
+        let Some(checksums) = seal.checksums.filter(|_| self.may_be_rewritten && size > 0) else { return Ok(None) };
+        if !checksums.match_files(&*shared.disk, dir, self.known.base)? {
+            return Ok(Some(self.start()));
+        }
+        if size < seal.size {
+            return self.anchors(shared, dir, &file)?.unconfirmed_end(&file, size);
+        }
+        let was_only_appended_to = checksums.digest.is_none() || Digest::of(&file, seal.size)? == checksums.digest;
+        Ok((!was_only_appended_to).then(|| self.start()))
+    }
+
+    /// The new hole of a compacted segment whose file has been overwritten since the log was opened. Its batches may
+    /// have valid CRCs and offsets, and still contain records that compaction has removed.
+    pub(crate) fn find_overwritten(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        file: &Arc<dyn DiskFile>,
+    ) -> Result<Option<Hole>, DiskError> {
+        if !self.may_be_rewritten || self.checksums.is_none() {
+            return Ok(None);
+        }
+        let size = file.size()?;
+        if size == self.size || size == self.flags.explained_size.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let seal = Seal { next: self.known.limit, size: self.size, checksums: self.checksums };
+        let hole = self.find_other_version(shared, dir, file, &seal)?.map(|from| self.unverifiable_from(from));
+        let hole = hole.filter(|hole| !self.holes.iter().any(|known| known.includes(hole)));
+        if hole.is_none() {
+            self.flags.explained_size.store(size, Ordering::Relaxed);
+        } else if self.holes.iter().all(|known| known.flaw != Flaw::Replaced) {
+            self.flags.is_overwritten.store(true, Ordering::Relaxed);
+        }
+        Ok(hole)
+    }
+
     /// The hole of a segment of which no batch can be verified.
     pub(crate) fn unverifiable(&self) -> Hole {
-        Hole { positions: 0..self.size, offsets: self.known.base..self.known.limit, flaw: Flaw::Replaced }
+        self.unverifiable_from(self.start())
+    }
+
+    fn unverifiable_from(&self, from: Cursor) -> Hole {
+        Hole { positions: from.position..self.size, offsets: from.next..self.known.limit, flaw: Flaw::Replaced }
     }
 
     /// Reads the verified batches from `from` on.

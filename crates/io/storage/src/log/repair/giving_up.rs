@@ -140,7 +140,8 @@ impl Log {
         let known = Expected::sealed(segment.base..segment.next_offset, segment.may_have_gaps);
         let start = Cursor { position: 0, next: segment.base };
         let anchors = Anchors::none(Layout::Unknown);
-        let mut chain = Chain::new(&*file, start, segment.size, known, anchors).without_anchors().with_epochs(&epochs);
+        // The file may have been overwritten since the log was opened.
+        let mut chain = Chain::new(&*file, start, file.size()?, known, anchors).without_anchors().with_epochs(&epochs);
         // Otherwise a gap is the result of compaction, and had no marker that is still needed.
         let mut has_skipped = false;
         loop {

@@ -105,7 +105,9 @@ impl Merge<'_> {
             CleanError::Aborted
         };
         let is_replaced = view.holes.iter().any(|hole| hole.covers(&view.unverifiable()));
-        if view.lacks_anchors() && !is_replaced && view.contradicts_digest(&**file)? {
+        if view.lacks_anchors() && !is_replaced && view.contradicts_digest(&**file)?
+            || view.find_overwritten(&target.shared, &target.dir, file)?.is_some()
+        {
             return Err(abort());
         }
         if !view.unverified_epochs(&target.shared, &target.dir, &TolerantFile(Arc::clone(file)), epochs)?.is_empty() {
@@ -165,10 +167,14 @@ impl Merge<'_> {
 
     /// An operator may be able to extract records from them.
     fn keep_corrupt_bytes(&self, hole: &Hole) -> Result<(), CleanError> {
-        let Repair { local: Some(file), target, .. } = self.repair else { return Ok(()) };
-        let bytes = hole.positions.start..hole.positions.end.min(file.size()?);
+        let Repair { local: Some(file), target, sources, .. } = self.repair else { return Ok(()) };
+        // The file may have been overwritten since the log was opened.
+        let end = if hole.positions.end == sources[0].size { u64::MAX } else { hole.positions.end };
+        let bytes = hole.positions.start..end.min(file.size()?);
         if !bytes.is_empty() {
             let path = corrupt_path(&target.dir, hole.offsets.start);
+            // The next segment begins at that offset, and may need the name.
+            let path = if hole.offsets.is_empty() { path.with_added_extension("excess") } else { path };
             copy_out(&*target.shared.disk, file, bytes, &path)?;
         }
         Ok(())

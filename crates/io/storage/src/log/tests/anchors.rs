@@ -193,7 +193,7 @@ fn a_file_that_loses_only_its_final_zeros_has_a_hole() {
     let (mut node, config, size) = sealed(&disk);
     let mut log = node.open(config);
     disk.open(&node.path(FILE), Open::Existing).unwrap().truncate(7 * size as u64 - 1).unwrap();
-    assert_eq!(served(&node, &mut log), COMPACTED[..6]);
+    assert_eq!(served(&node, &mut log), COMPACTED[..5], "up to the last anchor");
 }
 
 #[test]

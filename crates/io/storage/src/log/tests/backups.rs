@@ -4,11 +4,11 @@ use protocol::records::batch::patch_placement;
 
 use super::{
     lost_files::{accept, segment_name},
-    repair::{NOTHING, append_rounds, compact, config, content, filled, repair},
+    repair::{Batches, NOTHING, append_rounds, compact, config, content, filled, repair},
     segment_list::{delete_segment, holes, open_replicated},
     *,
 };
-use crate::{epochs, segment_list};
+use crate::{Flaw, epochs, segment_list};
 
 type Backup = Vec<(PathBuf, Vec<u8>)>;
 
@@ -124,15 +124,37 @@ fn truncated_batches_of_a_backup_are_repaired_although_they_have_other_boundarie
     }
 }
 
+fn batch_of(keys: &[u32]) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Compression::default());
+    keys.iter().for_each(|key| builder.append(NOW, Some(&key.to_be_bytes()), Some(b"value"), &[]));
+    builder.build()
+}
+
+/// Writes into the existing file, as `cp` does.
+fn overwrite_first_segment(node: &mut Node, mut log: Log, bytes: &[u8], is_running: bool) -> Log {
+    let overwrite = |node: &Node| {
+        let file = node.disk.open(&node.path(&segment_name(Offset::ZERO)), Open::Existing).unwrap();
+        file.truncate(0).unwrap();
+        file.write_at(0, &mut [std::io::IoSlice::new(bytes)]).unwrap();
+    };
+    if is_running {
+        (0..2).for_each(|_| log.age_tail());
+        overwrite(node);
+        return log;
+    }
+    let config = log.config;
+    node.stop(log);
+    overwrite(node);
+    node.open(config)
+}
+
 #[test]
 fn a_compacted_segment_from_before_a_merge_does_not_pass_for_a_truncated_one() {
-    let batch_of = |keys: &[u32]| {
-        let mut builder = BatchBuilder::new(Compression::default());
-        keys.iter().for_each(|key| builder.append(NOW, Some(&key.to_be_bytes()), Some(b"value"), &[]));
-        builder.build()
-    };
     // With and without index entries, and also as an incomplete copy.
-    for (index_interval_bytes, missing_bytes) in [(4096, 0), (4096, 5), (1, 0), (1, 5)] {
+    let cases = [(4096, 0), (4096, 5), (1, 0), (1, 5)];
+    for ((index_interval_bytes, missing_bytes), is_running) in
+        cases.into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
         let config = LogConfig { index_interval_bytes, segment_bytes: 1 << 20, ..config(true) };
         let mut node = Node::new(&FaultDisk::new(1));
         let mut log = node.open(config);
@@ -144,13 +166,63 @@ fn a_compacted_segment_from_before_a_merge_does_not_pass_for_a_truncated_one() {
         sync(&mut log, SyncScope::Checkpoint);
         let older = node.file(&segment_name(Offset::ZERO));
         compact(&mut log);
-        node.stop(log);
         assert!(older.len() < node.file(&segment_name(Offset::ZERO)).len());
-        write_file(&*node.disk, &node.path(&segment_name(Offset::ZERO)), &older[..older.len() - missing_bytes])
-            .unwrap();
-        let mut log = node.open(config);
-        assert_eq!(content(&node, &mut log).batches, [], "{index_interval_bytes}, {missing_bytes}");
+        let mut log = overwrite_first_segment(&mut node, log, &older[..older.len() - missing_bytes], is_running);
+        let first = log.read(Offset::ZERO, 1, log.end(), true).ok().flatten();
+        assert!(first.is_none_or(|read| !log.scrub_for_read(&read).unwrap().unwrap().verify()));
+        assert_eq!(content(&node, &mut log).batches, [], "{index_interval_bytes}, {missing_bytes}, {is_running}");
     }
+}
+
+/// A log with one compacted segment, and the file of that segment from before the compaction.
+fn compacted_once() -> (Node, Log, Vec<u8>) {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(LogConfig { index_interval_bytes: 4096, segment_bytes: 1 << 20, ..config(true) });
+    (1..8).for_each(|key| _ = append(&mut log, &batch_of(&[key, 0, 200 + key])).unwrap());
+    log.roll(log.end(), NOW).unwrap();
+    sync(&mut log, SyncScope::Checkpoint);
+    let older = node.file(&segment_name(Offset::ZERO));
+    compact(&mut log);
+    (node, log, older)
+}
+
+#[test]
+fn a_segment_from_before_a_compaction_is_repaired_or_kept_whole_by_a_discard() {
+    for (is_running, gives_up) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut node, mut log, older) = compacted_once();
+        let current = content(&node, &mut log).batches;
+        let mut log = overwrite_first_segment(&mut node, log, &older, is_running);
+        assert_eq!(content(&node, &mut log).batches, [], "running: {is_running}");
+        let lost = if gives_up { Offset::ZERO..log.end() } else { NOTHING };
+        repair(&mut log, &current, &lost, gives_up);
+        let bytes = |batches: Batches| batches.into_iter().flat_map(|(_, bytes)| bytes).collect::<Vec<_>>();
+        let expected = if gives_up { older.clone() } else { bytes(current) };
+        assert!(bytes(content(&node, &mut log).batches) == expected, "running: {is_running}, discard: {gives_up}");
+        assert!(node.file(&format!("milena.corrupt-{:020}", 0)) == older, "running: {is_running}");
+    }
+}
+
+#[test]
+fn a_segment_that_is_overwritten_slowly_is_not_taken_for_an_empty_one() {
+    let (mut node, log, older) = compacted_once();
+    let mut log = overwrite_first_segment(&mut node, log, &[], true);
+    assert_eq!(content(&node, &mut log).batches, []);
+    let log = overwrite_first_segment(&mut node, log, &older, true);
+    scrub_all(&log);
+    assert_eq!(log.damage().into_iter().map(|hole| hole.flaw).collect::<Vec<_>>(), [Flaw::Replaced]);
+}
+
+#[test]
+fn an_overwritten_segment_is_served_again_once_its_file_is_restored() {
+    let (mut node, mut log, older) = compacted_once();
+    let (before, file) = (content(&node, &mut log), node.file(&segment_name(Offset::ZERO)));
+    let mut log = overwrite_first_segment(&mut node, log, &older, true);
+    assert_eq!(content(&node, &mut log).batches, []);
+    log.list_update().save().unwrap();
+    let mut log = overwrite_first_segment(&mut node, log, &older, false);
+    assert_eq!(content(&node, &mut log).batches, [], "after a restart");
+    let mut log = overwrite_first_segment(&mut node, log, &file, false);
+    assert_eq!(content(&node, &mut log), before);
 }
 
 #[test]

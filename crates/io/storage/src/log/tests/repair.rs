@@ -160,7 +160,17 @@ fn fill_holes(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool)
         from = repair.offsets().end;
         if repair.has_progress() {
             assert!(log.begin_repair(&mut repair).unwrap());
-            let group = repair.write(&mut |_| true).unwrap();
+            let group = match repair.write(&mut |_| true) {
+                // The worker's next round scrubs the segment first.
+                Err(crate::CleanError::Aborted) => {
+                    from = repair.offsets().start;
+                    let mut scrub = log.scrub(log.scrub_cursor(from)).unwrap().unwrap();
+                    scrub.run(u64::MAX);
+                    assert!(log.apply_scrub(&scrub), "the repair was aborted without a new hole");
+                    continue;
+                }
+                written => written.unwrap(),
+            };
             let Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("stale") };
             log.swapped(&swap, swap.run().map(drop)).unwrap();
         }
@@ -278,7 +288,7 @@ fn a_repair_keeps_the_batches_that_overlap_the_next_segment() {
     let mut log = node.open(config(false));
     repair(&mut log, &before.batches, &NOTHING, false);
     assert_eq!(content(&node, &mut log), before);
-    assert!(node.files().iter().any(|name| name.starts_with("milena.corrupt-") && node.file(name) == excess));
+    assert!(node.file(&format!("milena.corrupt-{}.excess", &second[..20])) == excess);
 }
 
 #[test]
