@@ -41,6 +41,10 @@ pub const READER_THREADS: &str = "remote.log.reader.threads";
 /// How much is read at a time to look at the headers of batches.
 const HEADERS_BYTES: u64 = 16 << 10;
 
+const MISSING: &str = "records are missing from both remote storage and local disk";
+const DISPUTED: &str = "remote segments of different leaders overlap, and this replica has lost the leader epochs that \
+                        identify the right one; move the leadership to another replica";
+
 /// Why a copy gives no result.
 pub(crate) enum Miss {
     /// A worker has to do something first.
@@ -197,13 +201,15 @@ impl RemoteLogManager {
             protocol::mark!("tiers.awaits-log-start");
             return Ok(None);
         }
+        let is_disputed = cache.copies.get(&key).is_some_and(|copies| copies.is_disputed(epochs, offset));
+        let reason = if is_disputed { DISPUTED } else { MISSING };
         if cache.incomplete.insert(key) {
             let (topic, copies) =
                 (cache.names.get(&key.0), cache.copies.get(&key).map_or(0, |copies| copies.iter().count()));
             tracing::error!(
                 target: LOG_TARGET,
                 ?topic, partition = key.1, %offset, copies, ?epochs,
-                "a record is missing from both remote storage and local disk"
+                "{reason}"
             );
         }
         let copies = cache.copies.get(&key).into_iter().flat_map(|copies| copies.iter());
@@ -212,7 +218,7 @@ impl RemoteLogManager {
         drop(cache);
         // Retention may have deleted the record just now.
         if (view.start..end).contains(&offset) {
-            self.note_gap(key, offset..end);
+            self.note_gap(key, offset..if is_disputed { offset.plus(1) } else { end }, reason);
         }
         Err(ReadError::RemoteUnavailable)
     }

@@ -193,8 +193,9 @@ impl SegmentScrub {
         let wanted = Some(offset.max(view.start)..view.on_disk.start).filter(|wanted| !wanted.is_empty())?;
         let cache = cx.remote.segment_metadata.lock();
         let copies = cache.copies.get(&key)?;
-        let (_, first) = copies.overlapping(&view.epochs, wanted).next()?;
-        let serving = copies.serving(&view.epochs, first.start)?;
+        let mut overlapping = copies.overlapping(&view.epochs, wanted);
+        let (first, serving) =
+            overlapping.find_map(|(_, it)| Some(it.clone()).zip(copies.serving(&view.epochs, it.start)))?;
         let (copy, offsets) = (cache.name(key, serving.copy), first.start..serving.until);
         Some(Self { copy, offsets, segment: None, cursor: VerifyCursor::default(), surveyed_bytes: 0, failures: 0 })
     }

@@ -73,10 +73,9 @@ impl RemoteLogManager {
         }
     }
 
-    /// The same for records that no copy has.
-    pub(crate) fn note_gap(&self, key: PartitionKey, offsets: OffsetRange) {
-        let reason = "records are missing from both remote storage and local disk".to_owned();
-        self.add_unreadable(key, Unreadable { offsets, reason, is_lost: true, read: None });
+    /// The same for records that no copy serves.
+    pub(crate) fn note_gap(&self, key: PartitionKey, offsets: OffsetRange, reason: &str) {
+        self.add_unreadable(key, Unreadable { offsets, reason: reason.to_owned(), is_lost: true, read: None });
     }
 
     fn add_unreadable(&self, key: PartitionKey, unreadable: Unreadable) {

@@ -463,32 +463,43 @@ impl Copies {
     }
 
     /// The copy that has the record at `offset` of a log with these epochs. Of several, the one that reaches furthest.
-    /// Where the log's epoch is unknown, a later leader's copy wins.
+    /// `None` also if the offset [is disputed](Self::is_disputed).
     #[must_use]
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
-        let serving = self.around(offset).filter(|copy| copy.serves(epochs, offset));
-        let serving = serving.map(|copy| Serving { copy, until: copy.agrees_until(epochs, offset) });
-        let Serving { copy, until } = serving.max_by_key(|Serving { copy, until }| {
-            let epoch = epoch_at(&copy.epochs, offset);
-            (epoch, !self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
+        let Serving { copy, until } = self.candidates(epochs, offset).max_by_key(|Serving { copy, until }| {
+            (!self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
         })?;
-        Some(Serving { copy, until: self.superseded_at(epochs, copy, offset..until).unwrap_or(until) })
+        let until = self.first_dispute(epochs, copy, offset..until).unwrap_or(until);
+        (until > offset).then_some(Serving { copy, until })
     }
 
-    /// The first of `offsets` whose epoch the log does not know, and at which a later leader's copy replaces `copy`.
-    fn superseded_at(&self, epochs: Epochs<'_>, copy: &Copy, offsets: OffsetRange) -> Option<Offset> {
-        if epoch_at(epochs, offsets.start).is_some() && epochs.iter().all(|(epoch, _)| *epoch != LeaderEpoch::NONE) {
+    /// Whether copies of different leaders have a record at `offset`, and the log has lost the epoch that would show
+    /// which one is its own. The latest leader's need not be, because a second unclean election can restore the other.
+    #[must_use]
+    pub fn is_disputed(&self, epochs: Epochs<'_>, offset: Offset) -> bool {
+        self.candidates(epochs, offset).next().is_some() && self.serving(epochs, offset).is_none()
+    }
+
+    fn candidates(&self, epochs: Epochs<'_>, offset: Offset) -> impl Iterator<Item = Serving<'_>> {
+        let serving = self.around(offset).filter(move |copy| copy.serves(epochs, offset));
+        serving.map(move |copy| Serving { copy, until: copy.agrees_until(epochs, offset) })
+    }
+
+    /// The first of `offsets`, which `copy` serves, that another copy serves with a different epoch.
+    fn first_dispute(&self, epochs: Epochs<'_>, copy: &Copy, offsets: OffsetRange) -> Option<Offset> {
+        let unknown = || epochs.iter().filter(|(epoch, _)| *epoch == LeaderEpoch::NONE);
+        if epoch_at(epochs, offsets.start).is_some() && unknown().next().is_none() {
             return None;
         }
         let later = self.copies.range((offsets.start, Uuid([0; 16]))..(offsets.end, Uuid([0; 16])));
         let others = self.around(offsets.start).chain(later.map(|(_, other)| other));
-        let starts = others.flat_map(|other| other.epochs.iter().map(move |(epoch, start)| (other, *epoch, *start)));
-        let superseding = starts.filter(|(other, epoch, start)| {
-            (offsets.start.plus(1)..offsets.end).contains(start)
-                && Some(*epoch) > epoch_at(&copy.epochs, *start)
-                && other.serves(epochs, *start)
+        let disputes = others.flat_map(|other| {
+            let changes = other.epochs.iter().chain(copy.epochs.iter()).chain(unknown());
+            let changes = changes.map(|(_, start)| offsets.start.max(*start));
+            changes
+                .filter(|at| other.serves(epochs, *at) && epoch_at(&other.epochs, *at) != epoch_at(&copy.epochs, *at))
         });
-        superseding.map(|(.., start)| start).min()
+        disputes.min().filter(|at| *at < offsets.end)
     }
 
     /// A copy that can stand in for the disk from `offset` on, in a log that ends at `end`. All its records from there
@@ -542,7 +553,8 @@ impl Copies {
     pub fn start(&self, epochs: Epochs<'_>, last: Offset) -> Offset {
         let before = self.copies.range(..(last, Uuid([0; 16]))).map(|((start, _), _)| *start);
         before.rev().fold(last, |start, at| {
-            let reaches = self.serving(epochs, at).is_some_and(|serving| serving.until >= start);
+            // Disputed records belong to the log, too.
+            let reaches = self.candidates(epochs, at).any(|serving| serving.until >= start);
             if reaches { at } else { start }
         })
     }
@@ -662,7 +674,9 @@ impl Iterator for Pieces<'_> {
 
     fn next(&mut self) -> Option<Piece> {
         let at = self.at;
-        let piece = if let Some(Serving { copy, until }) = self.copies.serving(self.epochs, at) {
+        // Disputed records expire with the newest of their copies.
+        let disputed = || self.copies.candidates(self.epochs, at).max_by_key(|serving| serving.copy.newest);
+        let piece = if let Some(Serving { copy, until }) = self.copies.serving(self.epochs, at).or_else(disputed) {
             Piece { offsets: at..until, size: copy.size.into(), newest: copy.newest, is_gone: false }
         } else if let Some(segment) = self.local.iter().find(|segment| segment.offsets.contains(&at)) {
             Piece { offsets: at..segment.offsets.end, size: segment.size, newest: segment.newest, is_gone: false }

@@ -220,11 +220,11 @@ fn a_replaced_leader_s_copy_does_not_serve_where_the_epochs_are_unknown() {
     }
     let epochs = |known| [(LeaderEpoch(known), Offset(100)), (LeaderEpoch::NONE, Offset(150))];
     assert_eq!([160, 260].map(|offset| serving(&copies, &epochs(5), offset)), [Some(2), None]);
-    assert_eq!(serving(&copies, &epochs(4), 160), Some(2));
+    assert_eq!([160, 260].map(|offset| serving(&copies, &epochs(4), offset)), [None, Some(1)]);
 }
 
 #[test]
-fn a_read_stops_where_a_later_leader_s_copy_begins_if_the_epochs_are_unknown() {
+fn no_copy_serves_where_leaders_disagree_and_the_epochs_are_unknown() {
     for (offsets, later) in [(100..200, &[(4, 100), (5, 170)][..]), (170..200, &[(5, 170)])] {
         let mut copies = Copies::default();
         for copy in [copy(1, 100..300, &[(4, 100)]), copy(2, offsets, later)] {
@@ -233,7 +233,13 @@ fn a_read_stops_where_a_later_leader_s_copy_begins_if_the_epochs_are_unknown() {
         }
         for epochs in [&[(LeaderEpoch(4), Offset(100)), (LeaderEpoch::NONE, Offset(150))][..], &[]] {
             let first = copies.serving(epochs, Offset(120)).unwrap();
-            assert_eq!((first.until, serving(&copies, epochs, 170)), (Offset(170), Some(2)), "{later:?}, {epochs:?}");
+            assert_eq!(first.until, Offset(170), "{later:?}, {epochs:?}");
+            assert_eq!([170, 199, 200].map(|offset| serving(&copies, epochs, offset)), [None, None, Some(1)]);
+            let disputed = [169, 170, 199, 200, 300].map(|offset| copies.is_disputed(epochs, Offset(offset)));
+            assert_eq!(disputed, [false, true, true, false, false]);
+            assert_eq!(copies.start(epochs, Offset(300)), Offset(100));
+            let (retention, now) = (Retention { ms: 1, bytes: -1 }, Timestamp(i64::MAX));
+            assert_eq!(copies.expired(epochs, Offset(100), &[], retention, Offset(300), now), Offset(300));
         }
     }
 }
