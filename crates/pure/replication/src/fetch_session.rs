@@ -239,7 +239,9 @@ impl<W> Session<W> {
             }
         };
         let place = &mut self.partitions[slot as usize];
-        let told = place.take().and_then(|cached| cached.told);
+        // A follower drops a response that arrives after the leader epoch has changed.
+        let kept = place.take().filter(|cached| cached.wanted.current_leader_epoch == wanted.current_leader_epoch);
+        let told = kept.and_then(|cached| cached.told);
         *place = Some(Cached { wanted, told });
         self.due.insert(slot);
     }

@@ -55,6 +55,14 @@ fn an_answer_leaves_out_what_did_not_change() {
 }
 
 #[test]
+fn the_high_watermark_is_sent_again_in_a_new_leader_epoch() {
+    let mut sessions = with_session(2);
+    let asked = vec![FetchPartition { current_leader_epoch: LeaderEpoch(2), ..wanted(0, 0) }, wanted(1, 3)];
+    assert_eq!(due(&mut sessions, 1, asked, &[]).len(), 2);
+    assert_eq!(sessions.update(9, [(0, told(5)), (1, told(5))].into_iter()), [true, false]);
+}
+
+#[test]
 fn only_partitions_with_news_are_looked_at() {
     let mut sessions = with_session(10_000);
     assert_eq!(due(&mut sessions, 1, vec![], &[]).len(), 10_000, "nobody has watched them before");
