@@ -218,6 +218,10 @@ impl RemoteLogManager {
                 copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady);
             drop(cache);
             let (start, dir) = partition.expire(to)?;
+            if start > view.start {
+                // Readers of records whose copies an earlier leader has deleted wait for this.
+                partition.wake_readers();
+            }
             Some((key, RetentionView { start, segments: Vec::new(), ..view }, dir))
         };
         let starts: Vec<_> = replicas.tiered_partitions().into_iter().filter_map(expire).collect();

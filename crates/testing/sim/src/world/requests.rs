@@ -8,7 +8,7 @@ use protocol::{
 
 use super::{MS, World};
 use crate::{
-    host::Host,
+    host::{Host, collect_marks},
     outcome::{Check, Checked, Violation},
     wires::{Connection, End},
 };
@@ -29,7 +29,9 @@ impl World {
             let host = &mut self.hosts[host];
             host.acts();
             let node = host.node.as_ref().ok_or_else(|| Check::Liveness.fails("a node is down"))?;
-            if let Some(frame) = connection.step(node, host.now(self.time_ns)).or_fail(Check::Responses)?.pop() {
+            let now = host.now(self.time_ns);
+            let mut frames = collect_marks(&mut host.marks, || connection.step(node, now)).or_fail(Check::Responses)?;
+            if let Some(frame) = frames.pop() {
                 return Ok(frame);
             }
             self.call_workers();
