@@ -70,7 +70,9 @@ struct Round {
     failed: SortedSet<BrokerId>,
     /// The offsets that it has not found.
     missing: Vec<OffsetRange>,
-    /// The sources that may have them.
+    /// The segments with unverified batches that lack some of those. Their other holes stay, too.
+    postponed: Vec<OffsetRange>,
+    /// The sources that may have the missing offsets.
     brokers: SortedSet<BrokerId>,
     remote_store: bool,
     needs_space: bool,
@@ -400,6 +402,9 @@ impl Task {
                 Source::RemoteStore => round.remote_store = true,
             }
         }
+        if replacing.is_none() && repair.has_unverified() && !missing.is_empty() {
+            round.postponed.push(repair.offsets());
+        }
         let mut replacing = replacing.take().unwrap_or_else(|| Replacing {
             end: repair.offsets().end,
             missing,
@@ -495,7 +500,8 @@ impl Task {
         // Holes that were found during the round have not been searched yet.
         let is_searched = |hole: &storage::Damage| {
             let offsets = hole.offsets.start.max(start)..hole.offsets.end;
-            offsets.is_empty() || missing.iter().any(|lost| !intersection(lost, &offsets).is_empty())
+            let mut searched = missing.iter().chain(&round.postponed);
+            offsets.is_empty() || searched.any(|searched| !intersection(searched, &offsets).is_empty())
         };
         let state = match () {
             () if round.needs_space => RepairState::NeedsSpace,
