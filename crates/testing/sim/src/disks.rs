@@ -9,11 +9,11 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, TopicPartition, Uuid},
 };
-use raft::{ElectionState, QUORUM_STATE_FILE};
+use raft::{ElectionState, QUORUM_STATE_FILE, SnapshotId};
 use replica_manager::{DataDir, LogDirs};
 use server_common::Random;
 use storage::{
-    Holding, Log, LogConfig,
+    Holding, Log, LogConfig, LogDir,
     disk::{Disk, FaultDisk, read_file},
 };
 
@@ -81,12 +81,16 @@ impl Logs {
 
     /// How far the metadata log goes.
     pub(crate) fn metadata_reach(&self) -> Reach {
-        let dirs = self.0.iter().map(LogDirs::metadata);
         let partition = TopicPartition { topic: "__cluster_metadata".into(), partition: 0 };
-        let mut logs = dirs.filter_map(|dir| {
-            dir.log_dir.open_log(&partition, Uuid::ZERO, LogConfig::default(), true_time(0).wall).ok()
-        });
-        logs.next().map_or((LeaderEpoch::NONE, Offset::ZERO), |(log, _)| reach(&log))
+        let of_dir = |dir: &LogDir| {
+            let (log, _) = dir.open_log(&partition, Uuid::ZERO, LogConfig::default(), true_time(0).wall).ok()?;
+            // Only its snapshot has the epoch of a log that ends there.
+            let files = dir.disk().list(&dir.path().join(partition.to_string())).ok()?;
+            let snapshots = files.iter().filter_map(|file| SnapshotId::from_file_name(&file.name));
+            let at_end = snapshots.filter(|id| id.end_offset == log.end() && *id != SnapshotId::BOOTSTRAP);
+            Some(at_end.map(|id| (id.epoch, id.end_offset)).fold(reach(&log), Reach::max))
+        };
+        self.0.as_ref().and_then(|dirs| of_dir(&dirs.metadata().log_dir)).unwrap_or((LeaderEpoch::NONE, Offset::ZERO))
     }
 
     fn open(&self, topic: &str, id: Uuid, partition: i32) -> Option<Log> {
