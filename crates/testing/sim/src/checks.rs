@@ -54,7 +54,7 @@ impl World {
             }
             if is_broker_due {
                 has_broker_changed = true;
-                self.checks.partitions.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Partitions)?;
+                self.checks.partitions.check(i, node, host.may_have_holes(), &corrupted).or_fail(Check::Partitions)?;
                 self.checks.coordinators.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Coordinators)?;
             }
             if is_cluster {

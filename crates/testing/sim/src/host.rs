@@ -252,6 +252,12 @@ impl Host {
         self.born_ns.saturating_add(u64::try_from(age).unwrap_or(u64::MAX)).saturating_add(late)
     }
 
+    /// Whether logs outside the ledger may have holes. What a failing disk cannot read counts as one. So does a lost
+    /// end on an old disk, where the node does not trust its own files.
+    pub(crate) fn may_have_holes(&self) -> bool {
+        self.a_disk_failed || self.has_lost_an_end && self.disk_changed_ns.is_some()
+    }
+
     /// Whether the disk has stopped in the middle of something, or has no room for what must be written, and so the
     /// process has ended; with how.
     pub(crate) fn is_dead(&self) -> Option<Death> {

@@ -65,8 +65,7 @@ impl World {
 
 fn false_alarm(host: &Host, node: &Node, now: Monotonic, are_logs_healthy: bool) -> Option<String> {
     let checks = &node.replicas.checks;
-    // What a failing disk cannot read counts as corrupt.
-    let is_injected = |fault: &LogFault| host.a_disk_failed && matches!(fault.kind, LogFaultKind::Corrupt { .. });
+    let is_injected = |fault: &LogFault| host.may_have_holes() && matches!(fault.kind, LogFaultKind::Corrupt { .. });
     let in_log = node
         .replicas
         .log_check()

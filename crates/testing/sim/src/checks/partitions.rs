@@ -15,12 +15,11 @@ pub(super) struct Partitions {
 }
 
 impl Partitions {
-    /// `a_disk_failed`: what its disk cannot read counts as damaged.
     pub(super) fn check(
         &mut self,
         host: usize,
         node: &Node,
-        a_disk_failed: bool,
+        may_have_holes: bool,
         corrupted: &[Uuid],
     ) -> Result<(), String> {
         for partition in node.replicas.topics.partitions() {
@@ -36,7 +35,7 @@ impl Partitions {
                 let state = if partition.is_offline() { "offline" } else { "impossible" };
                 return Err(format!("{partition:?} is {state}: {start} <= {high_watermark} <= {end}"));
             }
-            if let Some(damage) = partition.damage().first().filter(|_| !a_disk_failed && !is_corrupted) {
+            if let Some(damage) = partition.damage().first().filter(|_| !may_have_holes && !is_corrupted) {
                 return Err(format!("{partition:?} is damaged: {damage}"));
             }
             let key = (host, partition.topic_id(), partition.index());
