@@ -133,6 +133,10 @@ impl Log {
             (listed.cleaned, listed.source_cleaned, expected.is_complete) = (None, Offset::ZERO, false);
         } else {
             expected.saved = Some(*found);
+            if bounds.is_some() && self.config.compact {
+                // The files may be a backup from before the first compaction, which the checkpoint does not show.
+                listed.cleaned.get_or_insert_default();
+            }
         }
         if input.is_shortened && listed.sealed_to > input.recovery_point {
             listed.truncate(input.recovery_point);

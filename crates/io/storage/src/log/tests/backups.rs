@@ -226,6 +226,21 @@ fn an_overwritten_segment_is_served_again_once_its_file_is_restored() {
 }
 
 #[test]
+fn a_backup_from_before_the_first_compaction_is_compacted_from_its_start() {
+    let (mut node, mut log) = filled(&FaultDisk::new(1), false);
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    let backup = back_up(&node);
+    let mut log = node.open(config(true));
+    compact(&mut log);
+    assert!(log.first_dirty() > Offset::ZERO);
+    node.stop(log);
+    unlink(&node, |_| true);
+    restore(&node, &backup);
+    assert_eq!(node.open(config(true)).first_dirty(), Offset::ZERO);
+}
+
+#[test]
 fn a_corrupt_epoch_checkpoint_does_not_pass_for_a_backup() {
     let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { segment_bytes: 1, ..LogConfig::default() });
     let mut log = node.open(config);
