@@ -177,8 +177,10 @@ impl World {
             return Ok(());
         }
         self.replicas[log].hosts[host].in_sync_to = committed.end();
-        // A follower that truncates into its remote segments starts over, and skips them with its next fetch.
-        let remote_end = if committed.is_being_truncated() { self.replicas[log].uploaded } else { 0 };
+        // A follower that truncates into its remote segments starts over, and skips them with its next fetch. A leader
+        // that has lost its directory skips them before it serves anything.
+        let skips_remote = committed.is_being_truncated() || partition.lacks_records();
+        let remote_end = if skips_remote { self.replicas[log].uploaded } else { 0 };
         match (partition.log_end().0.max(remote_end)..committed.end()).find(|offset| committed.is_required(*offset)) {
             Some(offset) => Err(format!("it is in sync, and ends before the committed offset {offset}")),
             None => Ok(()),
