@@ -93,13 +93,25 @@ pub struct EpochCheck {
     epochs: LeaderEpochs,
     latest: Option<LeaderEpoch>,
     trust: EpochTrust,
+    /// Batches that begin at or after this offset may have epochs that nothing has recorded yet.
+    unsaved_from: Option<Offset>,
 }
 
 impl EpochCheck {
     pub(crate) fn new(epochs: &LeaderEpochs, trust: EpochTrust, offsets: &OffsetRange) -> Self {
         let first = epochs.0.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
         let entries = epochs.0[first..].iter().take_while(|entry| entry.start < offsets.end);
-        Self { epochs: LeaderEpochs(entries.copied().collect()), latest: epochs.latest(), trust }
+        Self { epochs: LeaderEpochs(entries.copied().collect()), latest: epochs.latest(), trust, unsaved_from: None }
+    }
+
+    /// For epochs that were saved when the log ended at `end`.
+    pub(crate) fn saved_at(self, end: Offset) -> Self {
+        Self { unsaved_from: Some(end), ..self }
+    }
+
+    /// Whether a batch at `base` was appended after the epochs were [saved](Self::saved_at).
+    pub(crate) fn predates(&self, base: Offset) -> bool {
+        self.unsaved_from.is_some_and(|from| from <= base)
     }
 
     /// The epoch that the log has recorded for `offset`.

@@ -87,7 +87,9 @@ impl Found {
     /// Whether the batch may belong to a log with these epochs.
     pub(crate) fn has_epoch_of(&self, epochs: &EpochCheck) -> bool {
         // The log forgets the epochs below its start, which may be inside this batch.
-        self.is_legacy || epochs.allows(self.header.last_offset(), self.header.partition_leader_epoch)
+        self.is_legacy
+            || epochs.predates(self.header.base_offset)
+            || epochs.allows(self.header.last_offset(), self.header.partition_leader_epoch)
     }
 
     /// The batch whose header is at the start of `bytes`.

@@ -147,7 +147,7 @@ impl Log {
     /// Whether the files may have records that the log has removed.
     pub(super) fn resolve_conflict(&self, conflict: &EpochConflict, input: &OpenInput) -> Result<bool, OpenError> {
         let Some((from, epochs)) = &conflict.unverified else { return Ok(conflict.is_divergent) };
-        let mut holes = Vec::new();
+        let (epochs, mut holes) = (&epochs.clone().saved_at(input.recovery_point), Vec::new());
         for segment in &self.segments[self.segments_with(&(*from..input.recovery_point))] {
             let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
             let mut chain = view.chain(&self.shared, &self.dir, &*file, view.start())?.with_epochs(epochs);

@@ -241,6 +241,25 @@ fn a_backup_from_before_the_first_compaction_is_compacted_from_its_start() {
 }
 
 #[test]
+fn a_corrupt_batch_does_not_take_along_the_next_one_whose_epoch_was_not_saved() {
+    let (disk, config) = (FaultDisk::new(1), LogConfig::default());
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config);
+    fetch(&mut log, &[1, 1]);
+    save_recovery_point(&node);
+    fetch(&mut log, &[2]);
+    drop(log);
+    disk.kill();
+    unlink(&node, |name| !name.ends_with(".log") && name != crate::PARTITION_METADATA);
+    disk.flip_bit(&node.path(&segment_name(Offset::ZERO)), 2 * batch(1).len() - 1, 0);
+    node.dir = None;
+    let mut log = node.start().open_replicated_log(&partition(), TOPIC_ID, config, NOW).unwrap().0;
+    (0..2).for_each(|_| log.age_tail());
+    let found = content(&node, &mut log);
+    assert_eq!((found.batches.len(), &found.holes[..]), (2, &[Offset(1)..Offset(2)][..]));
+}
+
+#[test]
 fn a_corrupt_epoch_checkpoint_does_not_pass_for_a_backup() {
     let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { segment_bytes: 1, ..LogConfig::default() });
     let mut log = node.open(config);
