@@ -20,6 +20,9 @@ use crate::{
     random::pick,
 };
 
+/// How many expired offsets a read may ask for.
+const LAG_MAX: i64 = 10;
+
 /// The versions of the requests.
 pub(crate) const FETCH: i16 = 12;
 pub(crate) const LIST_OFFSETS: i16 = 7;
@@ -175,8 +178,9 @@ impl Verifier {
     fn send(&mut self, cx: &mut Cx<'_>) {
         let log = cx.rng.usize(..cx.history.ledger.logs.len());
         let committed = &cx.history.ledger.logs[log];
-        let (topic, partition, offsets) =
-            (committed.topic, committed.partition, committed.trim_requested..=committed.end());
+        // A slow consumer falls behind retention, which a follower may not have heard of yet.
+        let first = (committed.trim_requested - if committed.retention_ms.is_some() { LAG_MAX } else { 0 }).max(0);
+        let (topic, partition, offsets) = (committed.topic, committed.partition, first..=committed.end());
         let lookup = Lookup::draw(committed, cx.rng).filter(|_| cx.rng.u8(..5) == 0);
         let anybody = pick(cx.rng, cx.nodes);
         let to =

@@ -1,5 +1,7 @@
 //! The faults of a plan that has an [`Aim`].
 
+use std::ops::Range;
+
 use super::{
     super::{Death, FaultKind, Harm, PartitionName, RESTART, Target, Workload, features::Aim},
     EXPIRING, Generator, KEYED, UNCLEAN_TRANSACTIONS,
@@ -41,7 +43,7 @@ impl Generator<'_> {
                 // Until the first checkpoint, the directory of a new log is not synced.
                 let host = Some(Target::Node(self.node_id()));
                 for at_ms in (200..1_400).step_by(150) {
-                    self.add_quota_after(RESTART, at_ms, host.clone(), 100);
+                    self.add_quota_after(RESTART, at_ms, host.clone(), 0..100);
                     self.push(at_ms, FaultKind::Crash { how: Death::PowerCut, after_writes: None }, host.clone());
                 }
             }
@@ -55,14 +57,16 @@ impl Generator<'_> {
                 self.push(self.duration_ms / 4, FaultKind::ReplaceReplicas, None);
                 // The new leaders wait until the sessions of the old ones expire, and retry whenever there is room.
                 for at_ms in (self.duration_ms / 2..self.duration_ms).step_by(150) {
-                    self.add_quota_after("tiers.leader-skips-remote-records", at_ms, None, 64);
+                    // The last of about 55 writes aborts an open transaction.
+                    let writes = if self.rng.bool() { 0..64 } else { 52..58 };
+                    self.add_quota_after("tiers.leader-skips-remote-records", at_ms, None, writes);
                 }
             }
         }
     }
 
-    fn add_quota_after(&mut self, mark: &str, at_ms: u64, host: Option<Target>, writes_max: u64) {
-        let (after_writes, for_ms) = (self.rng.u64(..writes_max), self.rng.u64(50..150));
+    fn add_quota_after(&mut self, mark: &str, at_ms: u64, host: Option<Target>, writes: Range<u64>) {
+        let (after_writes, for_ms) = (self.rng.u64(writes), self.rng.u64(50..150));
         let fault = self.push(at_ms, FaultKind::ExceedQuota { after_writes }, host);
         (fault.after, fault.for_ms) = (Some(mark.to_owned()), for_ms);
     }
