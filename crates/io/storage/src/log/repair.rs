@@ -79,6 +79,7 @@ pub struct Repair {
     given_up: Vec<OffsetRange>,
     evidence: Vec<AbortEvidence>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
+    presumed_continued: Vec<(ProducerId, Offset)>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
@@ -382,6 +383,7 @@ impl Log {
             given_up: Vec::new(),
             evidence: Vec::new(),
             presumed_aborted: Vec::new(),
+            presumed_continued: Vec::new(),
             may_have_aborted: false,
             new_epochs: SortedMap::new(),
             largest: None,

@@ -459,6 +459,14 @@ impl Task {
                  and no in-sync replica has an intact transaction index"
             );
         }
+        for (producer, first_offset) in repair.presumed_continued() {
+            tracing::error!(
+                target: LOG_TARGET,
+                ?partition, %producer, %first_offset,
+                "a transaction may have the wrong outcome: its marker may be among the discarded offsets, which are too \
+                 few to end all open transactions, so it ends with its producer's next marker"
+            );
+        }
         let (segment, remaining) = (repair.offsets().start, repair.remaining());
         if repair.added_bytes() > 0 || repair.given_up().is_empty() {
             repairs.segments.add(1);

@@ -3,7 +3,8 @@
 //! Without its marker, a transaction would merge with the producer's next one, and share its outcome. So the gap gets
 //! new markers for the transactions that may have ended in it. A later producer snapshot shows which did not, and
 //! the transaction indexes of any in-sync replica show which were aborted. If all of those are lost too, the rest are
-//! aborted and reported, because consumers must never see aborted records.
+//! aborted and reported, because consumers must never see aborted records. An offset has room for only one marker, so
+//! those transactions go first whose producers' later batches show that they ended in the gap.
 
 use protocol::{
     records::{
@@ -38,6 +39,19 @@ const SHARED_ABORTS_MAX: usize = 1 << 16;
 
 /// The first offset of each producer's open transaction.
 pub(super) type OpenTransactions = SortedMap<ProducerId, Offset>;
+
+/// Whether an open transaction needs a marker in a gap, going by what its producer wrote next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    /// Nothing, records in a new epoch, or a transaction that the index lists as a separate one.
+    Certain,
+    /// Records that may belong to the same transaction.
+    Possible,
+    /// A marker, which would otherwise end an empty transaction.
+    Unlikely,
+    /// Its next marker has the same outcome.
+    None,
+}
 
 /// What [`Log::aborted_in_hole`] returned on another replica.
 #[derive(Debug)]
@@ -80,6 +94,13 @@ impl Repair {
     #[must_use]
     pub fn presumed_aborted(&self) -> &[(ProducerId, Offset)] {
         &self.presumed_aborted
+    }
+
+    /// The same for those that may have ended in a gap that has no room for their markers. They share the outcome of
+    /// their producers' next transactions.
+    #[must_use]
+    pub fn presumed_continued(&self) -> &[(ProducerId, Offset)] {
+        &self.presumed_continued
     }
 }
 
@@ -237,9 +258,13 @@ impl Log {
         let is_committed = |start: Offset| is_known && !(self.was_compacted() && may_be_unlisted(start));
         let mut others: Vec<_> = others.into_iter().map(|(id, start)| (id, start, is_committed(start))).collect();
         if free.len() < others.len() {
-            // Some ended later. A transaction needs no marker if the producer's next one has the same outcome.
-            let commits = self.next_markers(at, offsets.end, &others.iter().map(|(id, ..)| *id).collect::<Vec<_>>())?;
-            others.sort_by_key(|(id, _, is_committed)| commits.get(id) == Some(is_committed));
+            let needs = self.marker_needs(repair, at, offsets.end, &others)?;
+            others.sort_by_key(|(id, ..)| needs[id]);
+            let (marked, unmarked) = others.split_at(free.len());
+            if marked.iter().any(|(id, ..)| needs[id] == Need::Possible) {
+                let doubtful = unmarked.iter().filter(|(id, ..)| needs[id] == Need::Possible);
+                repair.presumed_continued.extend(doubtful.map(|(id, start, _)| (*id, *start)));
+            }
         }
         for (offset, (id, start, is_committed)) in free.into_iter().zip(others) {
             let kind = if is_committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
@@ -265,16 +290,27 @@ impl Log {
         Ok(bytes)
     }
 
-    /// For each producer, whether its first marker from `from` on is a commit.
-    fn next_markers(
+    /// How much each of these open transactions needs a marker with its outcome in a gap that ends at `from`.
+    fn marker_needs(
         &self,
+        repair: &Repair,
         at: usize,
         from: Offset,
-        producers: &[ProducerId],
-    ) -> Result<SortedMap<ProducerId, bool>, DiskError> {
-        let mut commits = SortedMap::new();
+        open: &[(ProducerId, Offset, bool)],
+    ) -> Result<SortedMap<ProducerId, Need>, DiskError> {
+        let (mut first_batches, mut first_markers) = (SortedMap::new(), SortedMap::new());
+        // This includes the added batches.
+        repair.each_header(|header| {
+            if header.base_offset >= from {
+                first_batches.entry(header.producer_id).or_insert(*header);
+                if header.attributes.is_control() {
+                    first_markers.entry(header.producer_id).or_insert(header.base_offset);
+                }
+            }
+        })?;
+        let mut next_markers = SortedMap::new();
         for segment in &self.segments[at..] {
-            if producers.iter().all(|id| commits.contains_key(id)) {
+            if open.iter().all(|(id, ..)| next_markers.contains_key(id)) {
                 break;
             }
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
@@ -282,14 +318,30 @@ impl Log {
             let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
             let mut walk = Walk::headers(&*file, place.position, segment.size).around(holes);
             while let Step::Batch(found) = walk.step()? {
+                first_batches.entry(found.header.producer_id).or_insert(found.header);
                 if found.header.attributes.is_control()
                     && let Some(marker) = RecordBatch::new(&walk.read(&found)?).as_ref().and_then(Marker::of)
                 {
-                    commits.entry(found.header.producer_id).or_insert(marker.commit);
+                    let (id, offset) = (found.header.producer_id, found.header.base_offset);
+                    let is_first = first_markers.get(&id).is_none_or(|first| *first == offset);
+                    next_markers.entry(id).or_insert(is_first.then_some((offset, marker.commit)));
                 }
             }
         }
-        Ok(commits)
+        let need = |&(id, start, is_committed): &(ProducerId, Offset, bool)| {
+            let (epoch, next_marker) = (self.producer_epoch_at(start)?, next_markers.get(&id).copied().flatten());
+            let aborted = next_marker.map_or(Ok(None), |(offset, _)| self.indexed_aborts(&(offset..offset.plus(1))))?;
+            let next_abort = aborted.iter().flatten().find(|entry| entry.producer_id == id);
+            let need = match first_batches.get(&id) {
+                _ if next_abort.is_some_and(|entry| entry.first_offset >= from) => Need::Certain,
+                _ if next_marker.is_some_and(|(_, is_commit)| is_commit == is_committed) => Need::None,
+                Some(next) if next.attributes.is_control() => Need::Unlikely,
+                Some(next) if next.producer_epoch == epoch => Need::Possible,
+                _ => Need::Certain,
+            };
+            Ok((id, need))
+        };
+        open.iter().map(need).collect()
     }
 
     fn producer_epoch_at(&self, offset: Offset) -> Result<ProducerEpoch, DiskError> {

@@ -5,8 +5,12 @@ use protocol::records::ControlRecordType;
 use super::*;
 
 fn transactional(producer: i64, sequence: i32) -> Vec<u8> {
+    transactional_in(ProducerEpoch(0), producer, sequence)
+}
+
+fn transactional_in(epoch: ProducerEpoch, producer: i64, sequence: i32) -> Vec<u8> {
     let builder = BatchBuilder::new(Compression::default());
-    let mut builder = builder.producer(ProducerId(producer), ProducerEpoch(0), sequence).transactional();
+    let mut builder = builder.producer(ProducerId(producer), epoch, sequence).transactional();
     builder.append(NOW, None, Some(&[b'x'; 300]), &[]);
     builder.build()
 }
@@ -362,6 +366,40 @@ fn an_index_does_not_prove_the_commit_of_a_restored_transaction() {
     repair.add_evidence([crate::AbortEvidence { offsets: Offset(0)..Offset(16), aborted: Vec::new() }]);
     log.give_up(&mut repair, Offset(0)..Offset(16)).unwrap();
     assert_eq!(repair.presumed_aborted(), [(ProducerId(1), Offset(3)), (ProducerId(2), Offset(4))]);
+}
+
+#[test]
+fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
+    use ControlRecordType::{Abort, Commit};
+    for (ended, other) in [(1, 2), (2, 1)] {
+        // The index has the producer's next abort, it continues in a new epoch, or the other one's marker follows.
+        let cases = [
+            (vec![marker(other, Commit), transactional(ended, 1), marker(ended, Abort)], true),
+            (vec![transactional_in(ProducerEpoch(1), ended, 0), transactional(other, 1), marker(other, Commit)], true),
+            (vec![transactional(ended, 1), marker(other, Commit), marker(ended, Commit)], true),
+            (
+                vec![transactional(ended, 1), transactional(other, 1), marker(other, Commit), marker(ended, Commit)],
+                false,
+            ),
+        ];
+        for (case, (later, is_evident)) in cases.into_iter().enumerate() {
+            let mut node = Node::new(&FaultDisk::new(1));
+            let mut log = node.open(one_batch_each());
+            for mut bytes in [transactional(1, 0), transactional(2, 0), marker(ended, Abort)].into_iter().chain(later) {
+                protocol::records::batch::patch_placement(&mut bytes, log.end(), LeaderEpoch(0));
+                log.append_as_follower(&bytes, NOW).unwrap();
+            }
+            sync(&mut log, SyncScope::Checkpoint);
+            node.stop(log);
+            unlink(&node, |name| name.starts_with(&format!("{:020}", 2)) || name.ends_with(".snapshot"));
+            let mut log = node.open(one_batch_each());
+            let crate::NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!() };
+            log.give_up(&mut repair, Offset(2)..Offset(3)).unwrap();
+            let (aborted, continued) = (repair.presumed_aborted(), repair.presumed_continued());
+            assert_eq!((aborted.len(), continued.len()), (1, usize::from(!is_evident)), "{ended}, case {case}");
+            assert!(!is_evident || aborted[0].0 == ProducerId(ended), "{ended}, case {case}");
+        }
+    }
 }
 
 #[test]
