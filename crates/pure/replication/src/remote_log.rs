@@ -136,6 +136,14 @@ impl Copy {
         is_complete && self.offsets.contains(&offset) && is_same()
     }
 
+    /// The first offset from `from` on whose epoch the log knows, if the copy has the same record there. All its earlier
+    /// records are then the log's, too.
+    fn confirmed_at(&self, epochs: Epochs<'_>, from: Offset) -> Option<Offset> {
+        let later = epochs[epochs.partition_point(|(_, start)| *start <= from)..].iter().map(|(_, start)| *start);
+        let known = std::iter::once(from).chain(later).find(|at| epoch_at(epochs, *at).is_some());
+        known.filter(|at| self.serves(epochs, *at))
+    }
+
     /// The first offset after `from` at which the copy has records of another epoch than the log, or its end.
     fn agrees_until(&self, epochs: Epochs<'_>, from: Offset) -> Offset {
         let behind = epochs.partition_point(|(_, start)| *start <= from);
@@ -467,9 +475,11 @@ impl Copies {
     #[must_use]
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let Serving { copy, until } = self.candidates(epochs, offset).max_by_key(|Serving { copy, until }| {
-            (!self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
+            let history = (copy.confirmed_at(epochs, offset).is_some(), epoch_at(&copy.epochs, offset));
+            (history, !self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
         })?;
-        let until = self.first_dispute(epochs, copy, offset..until).unwrap_or(until);
+        let unconfirmed = copy.confirmed_at(epochs, offset).unwrap_or(offset).min(until)..until;
+        let until = self.first_dispute(epochs, copy, unconfirmed).unwrap_or(until);
         (until > offset).then_some(Serving { copy, until })
     }
 
@@ -496,8 +506,9 @@ impl Copies {
         let disputes = others.flat_map(|other| {
             let changes = other.epochs.iter().chain(copy.epochs.iter()).chain(unknown());
             let changes = changes.map(|(_, start)| offsets.start.max(*start));
-            changes
-                .filter(|at| other.serves(epochs, *at) && epoch_at(&other.epochs, *at) != epoch_at(&copy.epochs, *at))
+            // A copy has no epochs below what was the log start at its upload.
+            let differs = |at| epoch_at(&other.epochs, at).zip(epoch_at(&copy.epochs, at)).is_some_and(|(a, b)| a != b);
+            changes.filter(move |at| other.serves(epochs, *at) && differs(*at))
         });
         disputes.min().filter(|at| *at < offsets.end)
     }

@@ -243,3 +243,17 @@ fn no_copy_serves_where_leaders_disagree_and_the_epochs_are_unknown() {
         }
     }
 }
+
+#[test]
+fn the_batch_that_the_log_starts_in_is_not_disputed() {
+    // The second copy was uploaded after a trim, by a replaced leader, or both.
+    for (start, epoch) in [(105, 4), (100, 5), (105, 5)] {
+        let mut copies = Copies::default();
+        for copy in [copy(1, 100..200, &[(4, 100)]), copy(2, 100..300, &[(epoch, start)])] {
+            assert!(replay(&mut copies, Record::Began(copy.clone())));
+            assert!(replay(&mut copies, change(copy.id.0[0], Some(State::Copied))));
+        }
+        let first = copies.serving(&[(LeaderEpoch(4), Offset(105))], Offset(100)).unwrap();
+        assert_eq!((first.copy.id.0[0], first.until), (1, Offset(200)), "{start}, {epoch}");
+    }
+}
