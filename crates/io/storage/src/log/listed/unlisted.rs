@@ -62,7 +62,6 @@ impl Log {
             segment.add_hole(&self.shared, &self.dir, hole);
         } else {
             // Compaction may have left this gap, and no other replica could confirm that.
-            protocol::mark!("recovery.finds-unverified-gap");
             warnings.push(OpenWarning::UnverifiedGap(offsets));
         }
         Ok(())
