@@ -85,7 +85,8 @@ impl Log {
         match self.shared.lineage() {
             // A stored segment may be deleted. By then, the state of its producers must be in a synced file, for an
             // offset that is on disk. Otherwise a power cut could leave less state than before.
-            Some(lineage) if stored > 0 => {
+            // Stale state has to wait until the segment list records that it is stale.
+            Some(lineage) if stored > 0 && !self.has_stale_producers() => {
                 let bytes = OwnFile::to_bytes(lineage, stored_end, &at_stored_end);
                 self.shared.with_reserve(|| replace_file(&*self.shared.disk, &path, &bytes))
             }

@@ -198,6 +198,20 @@ fn a_truncation_survives_bad_sectors_in_an_earlier_segment() {
     assert!(log.needs_repair() && log.has_stale_producers());
 }
 
+#[test]
+fn producer_state_that_has_missed_a_hole_stays_stale_after_a_kill() {
+    let disk = FaultDisk::new(1);
+    let (mut node, log) = filled(&disk, false);
+    let second = log.segment_bases().nth(1).unwrap();
+    node.stop(log);
+    delete_segment(&node, second);
+    unlink(&node, |name| name.ends_with(".snapshot") || name == crate::producer_state::OWN_FILE_NAME);
+    for start in 0..2 {
+        assert!(node.open(config(false)).has_stale_producers(), "start {start}");
+        disk.kill();
+    }
+}
+
 /// Fills the first hole with the batches of `copy` that are among `offsets`.
 fn repair_part(log: &mut Log, copy: &Batches, offsets: OffsetRange) {
     let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };

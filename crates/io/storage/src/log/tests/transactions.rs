@@ -391,7 +391,11 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
             }
             sync(&mut log, SyncScope::Checkpoint);
             node.stop(log);
-            unlink(&node, |name| name.starts_with(&format!("{:020}", 2)) || name.ends_with(".snapshot"));
+            // Without any snapshot, the later indexes would count as stale.
+            let is_lost = |snapshot: &str| case > 0 || snapshot.starts_with(&format!("{:020}", 3));
+            unlink(&node, |name| {
+                name.starts_with(&format!("{:020}", 2)) || name.ends_with(".snapshot") && is_lost(name)
+            });
             let mut log = node.open(one_batch_each());
             let crate::NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!() };
             log.give_up(&mut repair, Offset(2)..Offset(3)).unwrap();
