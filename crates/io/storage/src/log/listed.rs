@@ -121,8 +121,13 @@ impl Log {
         for (base, seal) in std::mem::take(&mut listed.swap).resolve(&self.shared, &self.dir, &listing.bases)? {
             listed.add(base, seal);
         }
-        // The list may be older than the last retention.
-        listed.retire(first.min(listing.bases.first().copied()).max(listing.deferred_list).unwrap_or_default());
+        // The list may be older than the last retention, and than a repair that has split the first segment.
+        let listed_base = |first: Offset| {
+            let around = listed.segments.range(..first).next_back().filter(|(_, seal)| first < seal.next);
+            around.filter(|_| first < oldest).map_or(first, |(base, _)| *base)
+        };
+        let first = first.map(listed_base).min(listing.bases.first().copied());
+        listed.retire(first.max(listing.deferred_list).unwrap_or_default());
         if listed.epochs.latest().is_some() {
             (listed.epochs, listed.epoch_trust) = (self.epochs.clone(), self.epoch_trust);
         }
