@@ -68,6 +68,8 @@ function validate (input) {
 function localize () {
   const today = wallClock(Date.now()).slice(0, 10)
   for (const time of document.querySelectorAll(`time[datetime]:not([data-zone="${zone}"])`)) {
+    // While the page loads, the parser may have yet to append the rest of the text.
+    if (!time.title && !time.textContent.endsWith('UTC')) continue
     const at = Date.parse(time.dateTime)
     if (Number.isNaN(at) || Number.isNaN(new Date(at + DAY).getTime())) continue
     const [clock, isExact] = [wallClock(at), time.classList.contains('exact')]
