@@ -330,8 +330,10 @@ impl Log {
         }
         let need = |&(id, start, is_committed): &(ProducerId, Offset, bool)| {
             let (epoch, next_marker) = (self.producer_epoch_at(start)?, next_markers.get(&id).copied().flatten());
-            let aborted = next_marker.map_or(Ok(None), |(offset, _)| self.indexed_aborts(&(offset..offset.plus(1))))?;
-            let next_abort = aborted.iter().flatten().find(|entry| entry.producer_id == id);
+            // A stale index is rebuilt to match whichever markers the gap gets.
+            let indexed = next_marker.map(|(offset, _)| offset..offset.plus(1)).filter(|it| !self.stale.overlaps(it));
+            let aborted = indexed.map(|marker| self.collect_aborted(marker.start, marker.end)).transpose()?;
+            let next_abort = aborted.iter().flat_map(|(aborted, _)| aborted).find(|entry| entry.producer_id == id);
             let need = match first_batches.get(&id) {
                 _ if next_abort.is_some_and(|entry| entry.first_offset >= from) => Need::Certain,
                 _ if next_marker.is_some_and(|(_, is_commit)| is_commit == is_committed) => Need::None,
