@@ -136,8 +136,8 @@ impl Copy {
         is_complete && self.offsets.contains(&offset) && is_same()
     }
 
-    /// The first offset from `from` on whose epoch the log knows, if the copy has the same record there. All its earlier
-    /// records are then the log's, too.
+    /// The first offset from `from` on whose epoch the log knows, if the copy has the same record there. All its
+    /// earlier records are then the log's, too.
     fn confirmed_at(&self, epochs: Epochs<'_>, from: Offset) -> Option<Offset> {
         let later = epochs[epochs.partition_point(|(_, start)| *start <= from)..].iter().map(|(_, start)| *start);
         let known = std::iter::once(from).chain(later).find(|at| epoch_at(epochs, *at).is_some());
