@@ -300,7 +300,7 @@ impl Log {
         for (base, hole) in listed.holes.iter().rev() {
             let segment = self.segment_of(*base).map(|at| &self.segments[at]);
             if let Some(segment) = segment.filter(|it| it.base == *base && hole.offsets.end <= it.next_offset) {
-                self.verify_listed_hole(segment, hole)?;
+                self.verify_listed_hole(segment, listed.segments.get(base), hole)?;
                 // The batches of a compacted segment do not show whether the hole also stood for a deleted segment.
                 let has_digest = listed.segments.get(base).is_some_and(|seal| seal.digest().is_some());
                 let is_restored = has_digest && !segment.is_damaged();
@@ -412,9 +412,11 @@ impl Log {
     }
 
     /// Adds a hole from the list, unless it has been repaired, for example by restoring the file from a backup.
-    fn verify_listed_hole(&self, segment: &Segment, hole: &Hole) -> Result<(), DiskError> {
+    fn verify_listed_hole(&self, segment: &Segment, seal: Option<&Seal>, hole: &Hole) -> Result<(), DiskError> {
         if hole.flaw == Flaw::Replaced {
-            if hole.positions.end == segment.size {
+            // A seal of the unverified file itself cannot verify what is left of that file.
+            let lacks_seal = seal.is_none_or(|seal| seal.size == hole.positions.end);
+            if hole.positions.end == segment.size || lacks_seal && hole.positions.start < segment.size {
                 self.add_replaced_from(segment, Cursor { position: hole.positions.start, next: hole.offsets.start });
             }
             return Ok(());
