@@ -69,6 +69,8 @@ impl Operator {
             && self.trims(committed.topic)
             && (self.has_old_peer || has_failed)
             && ledger.holes.iter().any(is_trimmed)
+            // A hole that extends beyond the trim blocks it, and needs a discard.
+            && cx.rng.bool()
         {
             return self.trim(log, cx);
         }
