@@ -4,7 +4,9 @@
 
 use protocol::types::{Timestamp, Uuid};
 use quorum::{Formatter, InitialVoters, default_records, format};
-use storage::disk::FaultDisk;
+use std::path::Path;
+
+use storage::disk::{Disk, FaultDisk};
 
 use crate::{
     history::Held,
@@ -129,6 +131,8 @@ impl World {
             }
         };
         self.hosts[host].disk.kill();
+        // A copy has no page cache, so a power failure cannot take what the original had yet to sync.
+        _ = self.hosts[host].disk.file_system(Path::new("/")).and_then(|all| all.sync());
         (self.hosts[host].has_other_disk, self.hosts[host].disk_changed_ns) = (true, Some(self.time_ns));
     }
 
