@@ -355,7 +355,8 @@ impl Copies {
                 let Some((start, _)) = self.starts.get(&id).copied() else { return false };
                 let Some(copy) = self.copies.get_mut(&(start, id)) else { return false };
                 match (copy.state, to) {
-                    (State::Copying, Some(State::Copied)) => {}
+                    // It may dispute what other copies have served.
+                    (State::Copying, Some(State::Copied)) => self.whole.0.end = self.whole.0.end.min(start),
                     (State::Copying, Some(State::Deleting)) => {}
                     (State::Copied, Some(State::Deleting)) => {
                         self.deleted = self.deleted.max(copy.offsets.end);

@@ -257,3 +257,13 @@ fn the_batch_that_the_log_starts_in_is_not_disputed() {
         assert_eq!((first.copy.id.0[0], first.until), (1, Offset(200)), "{start}, {epoch}");
     }
 }
+
+#[test]
+fn a_late_copy_that_disputes_offsets_makes_them_a_gap() {
+    let mut copies = Copies::default();
+    for (copy, gap) in [(copy(1, 100..300, &[(4, 100)]), None), (copy(2, 170..200, &[(5, 170)]), Some(Offset(170)))] {
+        assert!(replay(&mut copies, Record::Began(copy.clone())));
+        assert!(replay(&mut copies, change(copy.id.0[0], Some(State::Copied))));
+        assert_eq!(copies.first_gap(&[], Offset(100)..Offset(300)), gap);
+    }
+}
