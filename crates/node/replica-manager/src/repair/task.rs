@@ -463,8 +463,8 @@ impl Task {
             tracing::error!(
                 target: LOG_TARGET,
                 ?partition, %producer, %first_offset,
-                "a transaction may have the wrong outcome: its marker may be among the discarded offsets, which are too \
-                 few to end all open transactions, so it ends with its producer's next marker"
+                "a transaction may have the wrong outcome: its marker may be among the discarded offsets, which are \
+                 too few to end all open transactions, so it ends with its producer's next marker"
             );
         }
         let (segment, remaining) = (repair.offsets().start, repair.remaining());

@@ -3,7 +3,7 @@
 //! Without its marker, a transaction would merge with the producer's next one, and share its outcome. So the gap gets
 //! new markers for the transactions that may have ended in it. A later producer snapshot shows which did not, and
 //! the transaction indexes of any in-sync replica show which were aborted. If all of those are lost too, the rest are
-//! aborted and reported, because consumers must never see aborted records. An offset has room for only one marker, so
+//! aborted and reported, because consumers must never see aborted records. Each offset holds only one marker, so
 //! those transactions go first whose producers' later batches show that they ended in the gap.
 
 use protocol::{
@@ -96,8 +96,8 @@ impl Repair {
         &self.presumed_aborted
     }
 
-    /// The same for those that may have ended in a gap that has no room for their markers. They share the outcome of
-    /// their producers' next transactions.
+    /// The same for those that may have ended in a gap with too few offsets for their markers. They share the outcome
+    /// of their producers' next transactions.
     #[must_use]
     pub fn presumed_continued(&self) -> &[(ProducerId, Offset)] {
         &self.presumed_continued
