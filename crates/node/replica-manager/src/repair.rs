@@ -60,8 +60,29 @@ pub struct Repairs {
 struct Work {
     /// The base offsets of segments to verify.
     suspects: Vec<Offset>,
-    /// Offsets that an operator is willing to give up.
-    discards: Vec<OffsetRange>,
+    discards: Discards,
+}
+
+/// Offsets that an operator is willing to give up.
+#[derive(Debug, Default)]
+struct Discards {
+    offsets: Vec<OffsetRange>,
+    /// Those for which the operator accepts [ambiguous transactions](storage::Repair::ambiguous).
+    forced: Vec<OffsetRange>,
+}
+
+impl Discards {
+    fn add(&mut self, more: Self) {
+        for (ranges, more) in [(&mut self.offsets, more.offsets), (&mut self.forced, more.forced)] {
+            ranges.extend(more);
+            ranges.sort_by_key(|offsets| offsets.start);
+            *ranges = coalesce(std::mem::take(ranges));
+        }
+    }
+
+    fn is_forced(&self, offsets: &OffsetRange) -> bool {
+        self.forced.iter().any(|forced| forced.start <= offsets.start && offsets.end <= forced.end)
+    }
 }
 
 /// Why offsets cannot be given up: a repair may still find them.
@@ -104,27 +125,45 @@ impl Repairs {
         }
     }
 
-    /// Gives up those of `offsets` of which no source has a copy, after asking them all once more.
+    /// Gives up those of `offsets` of which no source has a copy, after asking them all once more. Unless `is_forced`,
+    /// the repair reports [ambiguous transactions](storage::Repair::ambiguous) instead, if there are any.
     ///
     /// # Errors
     /// The log has a hole there, which is not known to be lost.
-    pub fn discard(&self, partition: &Partition, offsets: OffsetRange) -> Result<(), NotLost> {
+    pub fn discard(&self, partition: &Partition, offsets: OffsetRange, is_forced: bool) -> Result<(), NotLost> {
         let overlaps = |hole: &Damage| hole.offsets.start < offsets.end && hole.offsets.end > offsets.start;
         if !partition.damage().iter().any(overlaps) {
             return Ok(());
         }
         // One request has several ranges, and the first may already have begun a round.
-        let is_lost = |fault: &LogFault| fault.repair.as_ref().is_some_and(|it| it.state == RepairState::Lost);
-        if !self.faults.lock().get(&partition.key()).is_some_and(is_lost) {
-            return Err(NotLost);
-        }
         let mut inbox = self.inbox.lock();
-        let discards = &mut inbox.entry(partition.key()).or_default().discards;
-        if !discards.contains(&offsets) {
-            discards.push(offsets);
+        match self.faults.lock().get_mut(&partition.key()).and_then(|fault| fault.repair.as_mut()) {
+            Some(repair) if repair.state == RepairState::Lost => repair.ambiguous_transactions = None,
+            _ => return Err(NotLost),
         }
+        let forced = is_forced.then(|| offsets.clone()).into_iter().collect();
+        inbox.entry(partition.key()).or_default().discards.add(Discards { offsets: vec![offsets], forced });
         self.notify.notify_one();
         Ok(())
+    }
+
+    /// Whether the last discard was rejected, and would have to be forced.
+    #[must_use]
+    pub fn has_ambiguous_transactions(&self, partition: &Partition) -> bool {
+        let faults = self.faults.lock();
+        let repair = faults.get(&partition.key()).and_then(|fault| fault.repair.as_ref());
+        repair.is_some_and(|repair| repair.ambiguous_transactions.is_some())
+    }
+
+    /// Reports why a discard was rejected, until the next discard or until the holes change.
+    fn publish_ambiguous(&self, partition: &Partition, first_offsets: impl IntoIterator<Item = Offset>) {
+        let inbox = self.inbox.lock();
+        if inbox.get(&partition.key()).is_none_or(|work| work.discards.offsets.is_empty())
+            && let Some(repair) = self.faults.lock().get_mut(&partition.key()).and_then(|fault| fault.repair.as_mut())
+        {
+            let first_offsets = first_offsets.into_iter().map(|offset| offset.0);
+            repair.ambiguous_transactions = Some(Bounded::first(RepairStatus::HOLES_MAX, first_offsets));
+        }
     }
 
     fn state(&self, key: PartitionKey) -> Option<RepairState> {
@@ -144,8 +183,12 @@ impl Repairs {
             false => LogFaultKind::Corrupt { first, end, is_copied },
         };
         let holes = Bounded::first(RepairStatus::HOLES_MAX, holes.iter().map(|hole| hole.start.0..hole.end.0));
-        let (topic, repair) = (partition.topic().to_owned(), Some(RepairStatus { state, holes }));
-        self.faults.lock().insert(partition.key(), LogFault { topic, partition: partition.index(), kind, repair });
+        let mut faults = self.faults.lock();
+        let unchanged = faults.remove(&partition.key()).and_then(|fault| fault.repair).filter(|it| it.holes == holes);
+        let ambiguous_transactions = unchanged.and_then(|repair| repair.ambiguous_transactions);
+        let (topic, repair) =
+            (partition.topic().to_owned(), Some(RepairStatus { state, holes, ambiguous_transactions }));
+        faults.insert(partition.key(), LogFault { topic, partition: partition.index(), kind, repair });
     }
 }
 

@@ -35,13 +35,16 @@ pub(super) struct DiscardLost {
     #[arg(short, long = "partition", value_name = "N", value_delimiter = ',')]
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
+    /// Discard even if that may commit transactions that were aborted at these offsets
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     consent: Consent,
 }
 
 /// Runs the command.
 pub(super) async fn run(out: &mut Out, admin: &Admin, command: &DiscardLost) -> Result<()> {
-    let mut plan = DiscardPlan::new(admin, &command.topic, &command.partitions).await?;
+    let mut plan = DiscardPlan::new(admin, &command.topic, &command.partitions, command.force).await?;
     if plan.losses.is_empty() {
         return out.print(&plan, |out, plan| {
             out.line(format!("No broker reports lost offsets in {}.", plan.topic))?;

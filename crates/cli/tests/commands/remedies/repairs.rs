@@ -1,11 +1,11 @@
 //! Corrupt and missing records: brokers repair them, report what they wait for, and discard only what nobody has.
 
-use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
+use std::{fs, io::Write as _, os::unix::fs::FileExt as _, path::PathBuf, process::Stdio};
 
 use serde_json::{Value, json};
 use testkit::ports::free_port;
 
-use super::site::{COMBINED, Site, succeeds};
+use super::site::{COMBINED, Site, shell, succeeds};
 use crate::{console::Console, metrics::scrape};
 
 const DAMAGED: &str = "records_damaged";
@@ -162,6 +162,42 @@ fn only_the_offsets_that_every_replica_lacks_are_discarded() {
     site.restart(3);
     site.recovers_from(DAMAGED);
     assert_eq!(records_on(&site, 3), "a\nc\nd\n");
+}
+
+#[test]
+fn a_discard_that_could_commit_an_aborted_transaction_has_to_be_forced() {
+    let mut site = Site::of(&[1], &[]);
+    site.create("orders", "-p 1 -c internal.segment.bytes=1");
+    let [mut aborted, mut committed] = ["aborted", "committed"].map(|id| {
+        let line = format!("exec {}", site.line(&format!("produce orders --transactional-id {id}")));
+        let mut producer = shell(&line).stdin(Stdio::piped()).spawn().unwrap();
+        writeln!(producer.stdin.as_mut().unwrap(), "{id}").unwrap();
+        site.until(|| site.ok("consume orders").find(id));
+        producer
+    });
+    aborted.kill().unwrap();
+    aborted.wait().unwrap();
+    site.ok("transaction terminate aborted --yes");
+    site.until(|| segment(&site, 1, 2).exists().then_some(()));
+    assert!(committed.wait().unwrap().success());
+    site.until(|| site.ok("consume orders --isolation read_committed").find("committed"));
+    site.stop(1);
+    for file in fs::read_dir(site.path(1, "data/orders-0")).unwrap().map(Result::unwrap) {
+        let name = file.file_name().into_string().unwrap();
+        if name.contains("02.") || name.ends_with(".snapshot") || name == "milena.producers" {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    site.start(1);
+    site.problem(DAMAGED, "No intact copy is left");
+
+    let output = site.run("topic discard-lost orders --yes", "");
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    assert!(said.contains("Nothing was discarded") && said.contains("could expose aborted records"), "{said}");
+    assert!(site.find(DAMAGED, "No intact copy is left").is_some());
+    site.ok("topic discard-lost orders --yes --force");
+    assert_eq!(site.ok("consume orders --isolation read_committed"), "committed\n");
 }
 
 #[test]

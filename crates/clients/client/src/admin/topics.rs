@@ -242,6 +242,7 @@ impl Admin {
     }
 
     /// Tells one replica to give up those of `offsets` that have no intact copy. It responds before it has done so.
+    /// Unless `is_forced`, it does nothing if that could commit an aborted transaction, and its status shows that.
     ///
     /// # Errors
     /// There was no response, or the request was rejected: with INVALID_REQUEST if a copy may still exist.
@@ -250,8 +251,9 @@ impl Admin {
         replica: BrokerId,
         partition: &TopicPartition,
         offsets: Range<Offset>,
+        is_forced: bool,
     ) -> Result<(), AdminError> {
-        let partitions = vec![DeleteRecordsPartition::discard(partition.partition, offsets)];
+        let partitions = vec![DeleteRecordsPartition::discard(partition.partition, offsets, is_forced)];
         let mut results = self.send_delete_records(replica, &partition.topic, partitions).await?;
         Ok(results.remove(&partition.partition).ok_or_else(unmentioned)?.map(drop)?)
     }

@@ -56,6 +56,20 @@ impl Loss {
         }
     }
 
+    /// Why the broker has rejected the last request, if it has.
+    fn rejection(&self, faults: &Faults) -> Option<TopicGuard> {
+        let TopicPartition { topic, partition } = &self.partition;
+        let fault = faults.get(self.broker, topic, *partition).filter(|_| self.is_discarded.is_none())?;
+        let first_offsets = fault.repair.as_ref()?.ambiguous_transactions.clone()?;
+        Some(TopicGuard::AmbiguousTransactions { partition: *partition, first_offsets })
+    }
+
+    /// Whether the broker still reports exactly the planned holes.
+    fn is_whole(&self, faults: &Faults) -> bool {
+        let fault = faults.get(self.broker, &self.partition.topic, self.partition.partition);
+        fault.and_then(|fault| fault.repair.as_ref()).is_some_and(|repair| repair.holes.items == self.offsets)
+    }
+
     /// The planned ranges that may still be holes.
     fn remaining<'a>(&'a self, fault: &'a LogFault) -> impl Iterator<Item = &'a Range<i64>> {
         self.offsets.iter().filter(|range| {
@@ -77,6 +91,7 @@ pub enum DiscardWarning {
     Internal,
     Schemas,
     Transactions,
+    Forced,
     SetAside {
         broker: BrokerId,
         path: String,
@@ -98,6 +113,10 @@ impl fmt::Display for DiscardWarning {
                 "the schema registry stores its schemas in this topic. Records that use a lost schema cannot be decoded",
             ),
             Self::Transactions => f.write_str("transactions with records at these offsets will be incomplete"),
+            Self::Forced => f.write_str(
+                "with --force, read_committed consumers may receive records of transactions that were aborted at these \
+                 offsets",
+            ),
             Self::SetAside { broker, path } => {
                 write!(f, "broker {broker} has set aside {path}, which may still have these records")
             }
@@ -120,18 +139,22 @@ pub struct DiscardPlan {
     /// Whether a broker has more lost offsets than it lists.
     pub has_more: bool,
     pub warnings: Vec<DiscardWarning>,
+    is_forced: bool,
     is_applied: bool,
 }
 
 impl DiscardPlan {
     /// Finds the lost offsets in these partitions, or in all. Fails if one of them has a hole that is not lost.
-    pub async fn new(admin: &Admin, name: &str, partitions: &[i32]) -> Result<Self, Error> {
+    ///
+    /// Unless `is_forced`, the brokers reject a discard that could commit an aborted transaction.
+    pub async fn new(admin: &Admin, name: &str, partitions: &[i32], is_forced: bool) -> Result<Self, Error> {
         let plan = async {
             let topic = select_one(admin, name, partitions).await?;
             let faults = Faults::authorized(admin, &replicas(&topic)).await?;
-            let mut plan = Self::of(&topic, &faults).about(Resource::topic(name))?;
+            let mut plan = Self { is_forced, ..Self::of(&topic, &faults).about(Resource::topic(name))? };
             if !plan.losses.is_empty() {
                 plan.warnings = warnings(admin, name).await;
+                plan.warnings.extend(is_forced.then_some(DiscardWarning::Forced));
                 plan.warnings.extend(plan.set_aside_files(admin, &topic).await);
             }
             Ok::<_, Error>(plan)
@@ -174,7 +197,7 @@ impl DiscardPlan {
         };
         let unverified = replicas(topic).into_iter().filter(|id| !is_verified(id)).collect();
         let (topic, id) = (topic.name.clone(), topic.id);
-        Ok(Self { topic, id, losses, unverified, has_more, warnings: Vec::new(), is_applied: false })
+        Ok(Self { topic, id, losses, unverified, has_more, warnings: Vec::new(), is_forced: false, is_applied: false })
     }
 
     /// An operator may be able to recover records from these files that a discard does not find.
@@ -232,14 +255,24 @@ impl DiscardPlan {
             }
             let left = self.losses.iter_mut().filter(|loss| loss.is_discarded != Some(true)).collect::<Vec<_>>();
             let Some(first) = left.first() else { break };
-            if progressed_at.elapsed() >= STALL_TIMEOUT {
-                let guard = TopicGuard::NotDiscarded { broker: first.broker, partition: first.partition.partition };
+            let (broker, partition) = (first.broker, first.partition.partition);
+            let is_stalled = progressed_at.elapsed() >= STALL_TIMEOUT;
+            // A replica that knows more about the transactions discards the offsets, and the others then copy it.
+            let is_rejected = !self.is_forced
+                && sent_at.is_some_and(|at| at >= progressed_at)
+                && left.iter().all(|loss| loss.rejection(&faults).is_some());
+            if is_rejected || is_stalled {
+                let rejection = left.iter().find_map(|loss| loss.rejection(&faults));
+                for loss in left.into_iter().filter(|loss| is_rejected && loss.is_whole(&faults)) {
+                    loss.is_discarded = Some(false);
+                }
+                let guard = rejection.unwrap_or(TopicGuard::NotDiscarded { broker, partition });
                 return Err(guard).about(Resource::topic(&self.topic));
             }
             progress.report(ReplicasLeft(left.len()));
             if sent_at.is_none_or(|at| at.elapsed() >= RESEND_INTERVAL) {
                 for loss in left {
-                    send(admin, loss, &faults).await?;
+                    send(admin, loss, &faults, self.is_forced).await?;
                 }
                 sent_at = Some(Instant::now());
             }
@@ -272,7 +305,7 @@ async fn warnings(admin: &Admin, name: &str) -> Vec<DiscardWarning> {
 }
 
 /// Fails only if repeating the request cannot help.
-async fn send(admin: &Admin, loss: &mut Loss, faults: &Faults) -> Result<(), Error> {
+async fn send(admin: &Admin, loss: &mut Loss, faults: &Faults, is_forced: bool) -> Result<(), Error> {
     let fault = faults.get(loss.broker, &loss.partition.topic, loss.partition.partition);
     let ranges = match fault.filter(|fault| holes::is_lost(fault)) {
         _ if loss.is_remote && faults.unreadable(loss.broker, &loss.partition).is_some() => loss.offsets.clone(),
@@ -281,7 +314,8 @@ async fn send(admin: &Admin, loss: &mut Loss, faults: &Faults) -> Result<(), Err
     };
     for range in ranges {
         let before = loss.is_discarded.take();
-        match admin.discard_lost(loss.broker, &loss.partition, Offset(range.start)..Offset(range.end)).await {
+        match admin.discard_lost(loss.broker, &loss.partition, Offset(range.start)..Offset(range.end), is_forced).await
+        {
             Ok(()) => {}
             Err(AdminError::Cluster(_)) => break,
             Err(AdminError::Refused(refusal)) => {
@@ -318,7 +352,7 @@ impl Plan for &mut DiscardPlan {
     }
 
     fn fingerprint(&self) -> Fingerprint {
-        Fingerprint::of(&(self.id, self.changes()))
+        Fingerprint::of(&(self.id, self.changes(), self.is_forced))
     }
 
     /// Succeeds once no replica reports these offsets any longer. The losses say what was done, at any time.

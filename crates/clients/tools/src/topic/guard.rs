@@ -1,7 +1,10 @@
 //! Why a change to a topic is refused before it is sent.
 
 use health::DiscardObstacle;
-use protocol::types::{BrokerId, Offset};
+use protocol::{
+    status::Bounded,
+    types::{BrokerId, Offset},
+};
 use tools_common::{Guard, human};
 
 /// A message that does not name the topic follows its name.
@@ -51,11 +54,24 @@ pub enum TopicGuard {
         "broker {broker} still reports lost offsets in partition {partition}; run `milena cluster describe` for details"
     )]
     NotDiscarded { broker: BrokerId, partition: i32 },
+    #[error(
+        "discarding the lost offsets of partition {partition} could expose aborted records, because the outcome of \
+         some transactions is unknown (first offsets: {}). Restore a backup, or use `milena topic trim` to delete \
+         everything up to the lost offsets if the cleanup policy allows it. With --force, each of these transactions \
+         gets the outcome of its producer's next one",
+        list_offsets(.first_offsets)
+    )]
+    AmbiguousTransactions { partition: i32, first_offsets: Bounded<i64> },
     #[error("the brokers have more lost offsets than they could list; run the command again")]
     MoreLostOffsets,
 }
 
 impl Guard for TopicGuard {}
+
+fn list_offsets(offsets: &Bounded<i64>) -> String {
+    let more = (offsets.omitted > 0).then(|| format!("{} more", offsets.omitted));
+    human::list(offsets.items.iter().map(ToString::to_string).chain(more))
+}
 
 fn select_others(others: &[i32]) -> String {
     match others {

@@ -41,9 +41,10 @@ use crate::{
 
 mod evidence;
 mod giving_up;
+mod markers;
 mod merge;
 
-pub use giving_up::AbortEvidence;
+pub use markers::AbortEvidence;
 
 /// What [`Log::next_repair`] returns.
 #[derive(Debug)]
@@ -79,7 +80,7 @@ pub struct Repair {
     given_up: Vec<OffsetRange>,
     evidence: Vec<AbortEvidence>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
-    presumed_continued: Vec<(ProducerId, Offset)>,
+    ambiguous: Vec<(ProducerId, Offset)>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
@@ -90,6 +91,9 @@ pub struct Repair {
     cleaned: Offset,
     /// How far it is purged afterward.
     purged: Offset,
+    /// The end of the gaps in the compacted part. They may have had markers of transactions that only other replicas
+    /// still have, so they count as purged.
+    dropped_markers_to: Offset,
     /// The base offset of the active segment, which a replacement cannot go beyond.
     sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
@@ -383,12 +387,13 @@ impl Log {
             given_up: Vec::new(),
             evidence: Vec::new(),
             presumed_aborted: Vec::new(),
-            presumed_continued: Vec::new(),
+            ambiguous: Vec::new(),
             may_have_aborted: false,
             new_epochs: SortedMap::new(),
             largest: None,
             cleaned: Offset(i64::MAX),
             purged: self.purged,
+            dropped_markers_to: Offset::ZERO,
             sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),

@@ -161,7 +161,8 @@ fn discard(
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
-    node.replicas.repairs.discard(&partition, offsets.clone()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    let requested = node.replicas.repairs.discard(&partition, offsets.clone(), asked.discard_is_forced);
+    requested.map_err(|_| ErrorCode::INVALID_REQUEST)?;
     node.remote.discard(&partition, &offsets, now);
     cx.audit_context().log_change(&Change::of("discarded lost offsets", "topic", topic).new_value(description));
     Ok(())

@@ -335,7 +335,7 @@ fn a_log_with_a_damaged_batch_is_not_compacted_until_the_batch_is_given_up() {
     assert_eq!(node.node.replicas.repairs.states(), [(TopicPartition::new("bad", 0), RepairState::Lost)]);
 
     let bad = node.node.replicas.topics.by_name("bad").unwrap().partition(0).unwrap().clone();
-    node.node.replicas.repairs.discard(&bad, Offset(1)..Offset(2)).unwrap();
+    node.node.replicas.repairs.discard(&bad, Offset(1)..Offset(2), false).unwrap();
     node.produced("bad", pairs(CompressionType::None, &[("a", Some("4"))]));
     (0..3).for_each(|_| node.pass_ms(15_000));
     assert_eq!(all(&node, "bad").len(), 2, "compaction continues");

@@ -146,7 +146,7 @@ fn the_start_of_a_truncated_segment_stays_readable() {
 #[test]
 fn consumers_skip_only_the_lost_offsets_that_are_discarded() {
     let discard = |node: &TestNode| {
-        let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(21))];
+        let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(21), false)];
         let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
         let response = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
         assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);

@@ -90,7 +90,7 @@ fn aborted_after_discard(lost: usize, unindexed: usize) -> Vec<i64> {
     cluster.ask(0, 12, &fetch_request(&[(TOPIC, &[fetch_partition(0, 0)])]));
     let state = |cluster: &Cluster| cluster.node(0).replicas.repairs.states().pop().map(|(_, state)| state);
     cluster.until("a loss", |cluster| state(cluster) == Some(RepairState::Lost));
-    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(6))];
+    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(6), false)];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
     cluster.ask(0, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     cluster.until("the discard", |cluster| state(cluster).is_none());

@@ -84,7 +84,7 @@ fn corrupt_and_discard(node: &TestNode, offset: usize) {
     corrupt(&node.disk, "t", VALUES[offset]);
     node.fetch("t", offset as i64);
     (0..3).for_each(|_| node.pass_ms(1000));
-    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(4))];
+    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(4), false)];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     let response = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);

@@ -209,7 +209,8 @@ fn repairs_need_cluster_action_and_discards_need_delete() {
     let mut node = node();
     let fetch = crate::requests::fetch_request(&[("orders", &[crate::requests::fetch_partition(0, 0)])]);
     let fetch = protocol::messages::fetch::FetchRequest { is_repair: true, ..fetch };
-    let partitions = vec![DeleteRecordsPartition::discard(0, protocol::types::Offset(0)..protocol::types::Offset(1))];
+    let partitions =
+        vec![DeleteRecordsPartition::discard(0, protocol::types::Offset(0)..protocol::types::Offset(1), false)];
     let discard =
         DeleteRecordsRequest { topics: vec![DeleteRecordsTopic { name: "orders".into(), partitions }], timeout_ms: 0 };
     allow(&mut node, "reader", READ, "orders");

@@ -74,7 +74,7 @@ pub(crate) fn discard_in(
     topic: &'static str,
     offsets: std::ops::Range<i64>,
 ) -> ErrorCode {
-    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(offsets.start)..Offset(offsets.end))];
+    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(offsets.start)..Offset(offsets.end), false)];
     let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
     cluster.ask(at, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 }).topics[0].partitions[0].error_code
 }

@@ -12,10 +12,11 @@ use protocol::{
     types::{BrokerId, Monotonic, Offset, OffsetRange},
 };
 use replication::repair::{Mode, Response, Search, Source, Wanted};
+use server_common::logging::join_bounded;
 use storage::{AppendError, Checkpoint, CleanError, DiskError, Log, NextRepair, Repair, TransactionScan};
 
 use super::{
-    Context, Work, coalesce,
+    Context, Discards, Work, coalesce,
     relapses::RELAPSES_MAX,
     sources::{LogEpochs, Polled, Request, Sources},
 };
@@ -50,14 +51,16 @@ pub(super) struct Task {
     work: Option<Work>,
     /// Offsets that an operator has given up, and that are still lost. They arrive one range at a time, and an
     /// unverified segment can only be rewritten with all of its ranges.
-    discards: Vec<OffsetRange>,
+    discards: Discards,
     sources: Sources,
     round: Option<Round>,
 }
 
 #[derive(Debug, Default)]
 struct Round {
-    discards: Vec<OffsetRange>,
+    discards: Discards,
+    /// The first offsets of the transactions because of which it has rejected a discard.
+    ambiguous: SortedSet<Offset>,
     /// The segments below this offset are done.
     from: Offset,
     attempt: Option<Attempt>,
@@ -118,14 +121,14 @@ impl From<AppendError> for Pause {
 
 impl Task {
     pub(super) fn new(partition: Arc<Partition>) -> Self {
-        let (due, sources) = (Monotonic::default(), Sources::default());
-        Self { partition, due, rounds: 0, keeps_failing: false, work: None, discards: Vec::new(), sources, round: None }
+        let (due, discards, sources) = (Monotonic::default(), Discards::default(), Sources::default());
+        Self { partition, due, rounds: 0, keeps_failing: false, work: None, discards, sources, round: None }
     }
 
     pub(super) fn add(&mut self, more: Work) {
         let work = self.work.get_or_insert_default();
         work.suspects.extend(more.suspects);
-        work.discards.extend(more.discards);
+        work.discards.add(more.discards);
         if !self.is_running() && !self.keeps_failing {
             self.due = Monotonic::default();
         }
@@ -172,9 +175,8 @@ impl Task {
         let (replicas, partition) = (cx.replicas, &self.partition);
         self.sources = Sources::of(replicas, partition)?;
         let Work { suspects, mut discards } = self.work.take().unwrap_or_default();
-        discards.append(&mut self.discards);
-        discards.sort_by_key(|offsets| offsets.start);
-        let mut round = Round { discards: coalesce(discards), ..Round::default() };
+        discards.add(std::mem::take(&mut self.discards));
+        let mut round = Round { discards, ..Round::default() };
         match partition.with_log(|log| log.restore_files(cx.now.wall)) {
             Ok(0) => {}
             Ok(segments) => {
@@ -234,7 +236,8 @@ impl Task {
         match partition.with_log(|log| log.next_repair(round.from, cx.now.wall))? {
             NextRepair::Job(mut repair) => {
                 repair.reread().map_err(|error| self.pause_after(error))?;
-                round.attempt = Some(self.attempt(repair, self.sources.reachable.clone(), None, &round.discards)?);
+                round.attempt =
+                    Some(self.attempt(repair, self.sources.reachable.clone(), None, &round.discards.offsets)?);
                 Ok(false)
             }
             NextRepair::AfterSync => {
@@ -302,7 +305,7 @@ impl Task {
     fn search(&self, round: &mut Round, cx: &Context<'_>) -> Result<bool, Pause> {
         let Attempt { repair, search, request, .. } = round.attempt.as_mut().expect("there is an attempt");
         let Some((source, offset)) = search.next_request() else { return Ok(true) };
-        if repair.added_bytes() > INSTALL_BYTES && repair.has_progress() && round.discards.is_empty() {
+        if repair.added_bytes() > INSTALL_BYTES && repair.has_progress() && round.discards.offsets.is_empty() {
             return Ok(true);
         }
         let last_missing = search.last_missing().unwrap_or(offset);
@@ -366,7 +369,7 @@ impl Task {
         let missing = repair.remaining();
         let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
         if is_lost && !search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
-            for discard in &round.discards {
+            for discard in &round.discards.offsets {
                 let lost = repair.remaining().into_iter().map(|lost| intersection(&lost, discard));
                 for offsets in lost.filter(|offsets| !offsets.is_empty()) {
                     self.partition.give_up(repair, offsets).map_err(|error| self.pause_after(error))?;
@@ -374,8 +377,11 @@ impl Task {
             }
         }
         // Salvaged records may be outdated, so they only go in as a part of a complete discard.
-        let is_discarded = |lost: &OffsetRange| round.discards.iter().any(|it| !intersection(it, lost).is_empty());
-        if repair.has_progress() && !repair.remaining().iter().any(is_discarded) {
+        let is_discarded =
+            |lost: &OffsetRange| round.discards.offsets.iter().any(|it| !intersection(it, lost).is_empty());
+        if !repair.ambiguous().is_empty() && !repair.given_up().iter().all(|it| round.discards.is_forced(it)) {
+            round.ambiguous.extend(repair.ambiguous().iter().map(|(_, first_offset)| *first_offset));
+        } else if repair.has_progress() && !repair.remaining().iter().any(is_discarded) {
             // The round then returns to what is left of the segment.
             self.install(repair, cx)?;
             round.attempt = None;
@@ -430,6 +436,7 @@ impl Task {
             return Err(if partition.is_compacting() { Pause::Busy } else { Pause::Failed });
         }
         let repairs = &replicas.repairs;
+        let omitted = repair.omitted_transactions().map_err(|error| self.pause_after(error))?;
         let group = repair.write(&mut |bytes| (cx.pay)(&repairs.pace, bytes, f64::MAX));
         let group = group.map_err(|error| self.pause_after(error))?;
         let (retired, effects) = partition.install_repair(repair, group).ok_or(Pause::Failed)?;
@@ -459,12 +466,18 @@ impl Task {
                  and no in-sync replica has an intact transaction index"
             );
         }
-        for (producer, first_offset) in repair.presumed_continued() {
+        for (producer, first_offset) in repair.ambiguous() {
             tracing::error!(
                 target: LOG_TARGET,
                 ?partition, %producer, %first_offset,
-                "a transaction may have the wrong outcome: its marker may be among the discarded offsets, which are \
-                 too few to end all open transactions, so it ends with its producer's next marker"
+                "the discard was forced, so a transaction that may have ended there shares its producer's next marker"
+            );
+        }
+        for (producer, first_offset) in omitted {
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?partition, %producer, %first_offset,
+                "the discard omitted a transaction that only an outdated copy has, because it may have been aborted"
             );
         }
         let (segment, remaining) = (repair.offsets().start, repair.remaining());
@@ -522,16 +535,31 @@ impl Task {
             }
         };
         let is_lost = state == RepairState::Lost && !damage.is_empty();
-        if is_lost {
-            let parts =
-                round.discards.iter().flat_map(|offsets| damage.iter().map(|it| intersection(offsets, &it.offsets)));
-            self.discards = parts.filter(|offsets| !offsets.is_empty()).collect();
+        // A rejected discard must not take effect later, when nobody expects it.
+        if is_lost && round.ambiguous.is_empty() {
+            let still_lost = |ranges: &[OffsetRange]| {
+                let parts = ranges.iter().flat_map(|range| damage.iter().map(|it| intersection(range, &it.offsets)));
+                parts.filter(|offsets| !offsets.is_empty()).collect()
+            };
+            let Discards { offsets, forced } = &round.discards;
+            self.discards = Discards { offsets: still_lost(offsets), forced: still_lost(forced) };
         }
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {
             log_state(partition, &state, &missing);
         }
         replicas.apply_effects(partition, partition.set_repair_state((!damage.is_empty()).then_some(&state)));
         replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&missing));
+        if !round.ambiguous.is_empty() {
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?partition, first_offsets = join_bounded(round.ambiguous.iter().map(ToString::to_string)),
+                "rejected a discard, because it could change the outcome of transactions"
+            );
+            // Otherwise a client would take this for the result of a later request.
+            if self.work.as_ref().is_none_or(|work| work.discards.offsets.is_empty()) {
+                replicas.repairs.publish_ambiguous(partition, round.ambiguous);
+            }
+        }
 
         let has_work = partition.with_log(|log| Ok(log.needs_repair() || log.needs_reindex())).unwrap_or(false);
         self.keeps_failing = round.is_incomplete && self.rounds > 0;
@@ -544,8 +572,7 @@ impl Task {
 }
 
 fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]) {
-    let offsets =
-        server_common::logging::join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
+    let offsets = join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
     match state {
         RepairState::Lost => tracing::error!(
             target: LOG_TARGET,
@@ -556,7 +583,7 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
         ),
         RepairState::Waiting { brokers, remote_store } => {
             protocol::mark!("repair.waits-for-source");
-            let brokers = server_common::logging::join_bounded(brokers.iter().map(ToString::to_string));
+            let brokers = join_bounded(brokers.iter().map(ToString::to_string));
             tracing::warn!(
                 target: LOG_TARGET, ?partition, offsets, brokers, remote_store,
                 "a repair is waiting for other copies"

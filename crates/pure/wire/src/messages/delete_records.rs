@@ -32,6 +32,9 @@ pub struct DeleteRecordsPartition {
     /// Milena's own: the offset after the last one to give up; -1 if not given.
     #[field(versions = "2+", tag = 20001, default = Offset(-1))]
     pub discard_end: Offset,
+    /// Milena's own: whether to give them up even if that may commit an aborted transaction.
+    #[field(versions = "2+", tag = 20002)]
+    pub discard_is_forced: bool,
 }
 
 impl DeleteRecordsPartition {
@@ -47,8 +50,9 @@ impl DeleteRecordsPartition {
 
     /// Gives up those of `offsets` that have no intact copy, on the replica that receives the request.
     #[must_use]
-    pub fn discard(partition_index: i32, offsets: Range<Offset>) -> Self {
-        Self { partition_index, offset: Self::DISCARD, discard_start: offsets.start, discard_end: offsets.end }
+    pub fn discard(partition_index: i32, offsets: Range<Offset>, is_forced: bool) -> Self {
+        let Range { start: discard_start, end: discard_end } = offsets;
+        Self { partition_index, offset: Self::DISCARD, discard_start, discard_end, discard_is_forced: is_forced }
     }
 }
 

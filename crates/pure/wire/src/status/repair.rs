@@ -11,10 +11,13 @@ pub struct RepairStatus {
     pub state: RepairState,
     /// In ascending order. In the state [`RepairState::Lost`], these are exactly the offsets without any copy.
     pub holes: Bounded<Range<i64>>,
+    /// Set if the last discard was rejected, because it could have committed these transactions although they may have
+    /// been aborted. Lists their first offsets.
+    pub ambiguous_transactions: Option<Bounded<i64>>,
 }
 
 impl RepairStatus {
-    /// How many holes a node lists for each log.
+    /// How many holes a node lists for each log, and how many ambiguous transactions.
     pub const HOLES_MAX: usize = 16;
 }
 

@@ -33,7 +33,8 @@ fn full_report() -> StatusReport {
     logs.repairs = Some(RepairTotals { segments: 1, bytes: 2, indexes: 3, discarded_offsets: 4 });
     logs.scrub = Some(ScrubStatus { percent: 42, is_running: true, is_enabled: true, last_completed_ms: Some(9) });
     let state = RepairState::Waiting { brokers: vec![BrokerId(2)], remote_store: true };
-    logs.faults.items[0].repair = Some(RepairStatus { state, holes: Bounded::first(2, [1..2, 5..9, 11..12]) });
+    let (holes, ambiguous_transactions) = (Bounded::first(2, [1..2, 5..9, 11..12]), Some(Bounded::first(1, [0, 3])));
+    logs.faults.items[0].repair = Some(RepairStatus { state, holes, ambiguous_transactions });
     report
 }
 

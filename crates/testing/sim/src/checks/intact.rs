@@ -47,6 +47,13 @@ impl World {
                 match self.partition_on(host, log) {
                     Some(partition) if partition.is_offline() && a_disk_failed => {}
                     Some(partition) => {
+                        let (ambiguous_on, id) =
+                            (&mut self.history.ledger.logs[log].ambiguous_on, self.hosts[host].id());
+                        if node.replicas.repairs.has_ambiguous_transactions(&partition) {
+                            ambiguous_on.insert(id);
+                        } else {
+                            ambiguous_on.remove(&id);
+                        }
                         let checked = self.check_replica(host, log, &partition);
                         checked.map_err(|problem| format!("host {host}, {partition:?}: {problem}"))?;
                     }

@@ -132,16 +132,18 @@ impl Operator {
             let committed = &mut cx.history.ledger.logs[hole.log];
             let partition = committed.partition;
             committed.discarded.push(hole.offsets.clone());
+            let is_forced = committed.ambiguous_on.contains(&hole.broker);
+            if is_forced {
+                committed.force_discards();
+            }
             if hole.offsets.start >= committed.end() {
                 committed.abandoned.push(hole.offsets.clone());
                 // A producer that retries these batches finds its later ones in the log.
                 cx.history.topics[committed.topic].partitions[partition].losses += 1;
             }
-            let request = delete_records(
-                cx,
-                hole.log,
-                DeleteRecordsPartition::discard(partition as i32, Offset(hole.offsets.start)..Offset(hole.offsets.end)),
-            );
+            let offsets = Offset(hole.offsets.start)..Offset(hole.offsets.end);
+            let request =
+                delete_records(cx, hole.log, DeleteRecordsPartition::discard(partition as i32, offsets, is_forced));
             self.links.send(cx, hole.broker, &request, VERSION, Action::Discard);
         }
     }

@@ -98,7 +98,7 @@ impl Read {
             })?;
             // A restarted replica acts on a marker before it is committed, because the coordinator has already decided.
             received.retain(|offset| !log.is_undecided(*offset) && !log.record(*offset).was_reopened);
-            received.retain(|offset| !log.may_be_presumed_aborted(*offset));
+            received.retain(|offset| !log.may_be_presumed_aborted(*offset) && !log.record(*offset).may_be_exposed);
             let mut records =
                 received.iter().filter(|offset| **offset >= self.offset && !log.record(**offset).is_marker);
             if let Some(offset) = records.find(|offset| delivered.contains(offset) == log.record(**offset).is_aborted) {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use protocol::{
     records::{ControlRecordType, RecordBatch},
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Timestamp},
 };
 
@@ -56,6 +56,8 @@ pub(crate) struct CommittedLog {
     /// The newest epoch in which a replica has led, and its host.
     pub(crate) last_leader_epoch: Option<LeaderEpoch>,
     pub(crate) last_leader: usize,
+    /// The brokers that have rejected a discard, because it could commit an aborted transaction.
+    pub(crate) ambiguous_on: SortedSet<BrokerId>,
     /// The highest offset before which records have expired or a client has asked to delete them, and the highest
     /// acknowledged one.
     pub(crate) trim_requested: i64,
@@ -89,6 +91,8 @@ pub(crate) struct Record {
     /// The offsets of the transaction that this marker ends.
     decides: Vec<i64>,
     pub(crate) is_aborted: bool,
+    /// Whether the operator has forced the discard of its abort marker.
+    pub(crate) may_be_exposed: bool,
     /// The offset of the marker that has committed its transaction.
     committed_at: Option<i64>,
     /// Whether a truncation has removed the marker of its transaction, so that replicas may disagree about it.
@@ -118,6 +122,7 @@ impl Record {
             is_marker: false,
             decides: Vec::new(),
             is_aborted: false,
+            may_be_exposed: false,
             committed_at: None,
             was_reopened: false,
             is_superseded: false,
@@ -279,6 +284,19 @@ impl CommittedLog {
     pub(crate) fn may_be_presumed_aborted(&self, offset: i64) -> bool {
         let committed_at = self.record(offset).committed_at.filter(|_| !self.discarded.is_empty());
         committed_at.is_some_and(|marker| (offset + 1..=marker).any(|between| self.was_salvaged(between)))
+    }
+
+    /// Notes that the operator accepts any outcome for the transactions that were aborted at the discarded offsets.
+    pub(crate) fn force_discards(&mut self) {
+        let markers = (0..self.end()).filter(|offset| self.was_salvaged(*offset));
+        let decided = markers.flat_map(|marker| self.record(marker).decides.iter().copied());
+        for offset in decided.filter(|offset| self.record(*offset).is_aborted).collect::<Vec<_>>() {
+            let (older, exposed) = self.records.split_at_mut(offset as usize);
+            exposed[0].may_be_exposed = true;
+            for record in older.iter_mut().filter(|record| self.is_compacted && record.key == exposed[0].key) {
+                record.is_superseded = true;
+            }
+        }
     }
 
     /// Whether a batch with this checksum was committed, at any offset.

@@ -180,7 +180,10 @@ pub(super) fn discard_form(visit: &Visit) -> Form {
         "<p>Consumers get an error at offsets that have no intact copy left. Once these are discarded, consumers skip \
          them. All other records are kept. <b>This cannot be undone.</b></p>"
     );
-    let fields = vec![Field::new("partition", "Partition", Control::Number).hint("Leave empty for all partitions.")];
+    let fields = vec![
+        Field::new("partition", "Partition", Control::Number).hint("Leave empty for all partitions."),
+        Field::new("force", "Force", Control::Check).hint("Discard even if that may commit aborted transactions."),
+    ];
     Form { title: format!("Discard lost offsets in {name}"), back: address(name), intro, fields, ..Form::default() }
 }
 
@@ -192,7 +195,8 @@ pub(super) async fn discard_lost(visit: &Visit, input: &Input) -> Result<Proposa
         Err(_) => return wrong("the partition must be an integer"),
     };
     let admin = connect(visit).await?;
-    let mut plan = DiscardPlan::new(&admin, name, &partitions).await?;
+    let is_forced = input.is_checked("force");
+    let mut plan = DiscardPlan::new(&admin, name, &partitions, is_forced).await?;
     if plan.losses.is_empty() {
         return wrong(format!("no broker reports lost offsets in {name}"));
     }
@@ -201,5 +205,6 @@ pub(super) async fn discard_lost(visit: &Visit, input: &Input) -> Result<Proposa
         Box::pin(plan.apply(&admin, &Unattended)).await?;
         Ok(done)
     });
-    Ok(proposal.command(CommandLine::new("topic discard-lost", &[name]).option("--partition", partition)))
+    let command = CommandLine::new("topic discard-lost", &[name]).option("--partition", partition);
+    Ok(proposal.command(command.flag("--force", is_forced)))
 }

@@ -8,7 +8,7 @@ use protocol::{
 };
 
 use super::{
-    Repair,
+    Piece, Repair,
     giving_up::{OpenTransactions, track_open},
 };
 use crate::{
@@ -49,7 +49,7 @@ impl Repair {
         self.check_space(0)?;
         let lost_batches = self.lost_batches()?.into_iter().collect();
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
-        writer.purged = self.purged.min(self.sealed_to);
+        writer.purged = self.purged.max(self.dropped_markers_to).min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;
@@ -59,6 +59,26 @@ impl Repair {
             writer.discard();
             if self.cancelled.load(Ordering::Acquire) { CleanError::Aborted } else { error }
         })
+    }
+
+    /// The producer and first offset of each added transaction that [`write`](Self::write) leaves out.
+    ///
+    /// # Errors
+    /// The added batches cannot be read.
+    pub fn omitted_transactions(&self) -> Result<Vec<(ProducerId, Offset)>, CleanError> {
+        let mut omitted = Vec::new();
+        for hole in &self.holes {
+            for (id, offsets) in self.undecided_transactions(hole)? {
+                let mut pieces = self.pieces.range(..offsets.end).filter(|(_, piece)| piece.end > offsets.start);
+                omitted.extend(pieces.any(|(_, piece)| self.may_lack_markers(piece)).then_some((id, offsets.start)));
+            }
+        }
+        Ok(omitted)
+    }
+
+    /// Whether the source of `piece` may still have aborted records whose markers this log has purged.
+    fn may_lack_markers(&self, piece: &Piece) -> bool {
+        piece.cleaned < self.purged
     }
 
     /// The transactions among the batches that a discard has added to `hole` that have no marker there, and may have
@@ -147,7 +167,7 @@ impl Merge<'_> {
             let Some((spool, _)) = &repair.spool else { continue };
             let mut walk = Walk::in_chunks(&**spool, piece.positions.end, BUFFER_BYTES);
             walk.jump(piece.positions.start);
-            self.copy_spooled(walk, piece.end, if piece.cleaned < repair.purged { &undecided } else { &[] })?;
+            self.copy_spooled(walk, piece.end, if repair.may_lack_markers(piece) { &undecided } else { &[] })?;
         }
         self.next = self.next.max(hole.offsets.end);
         unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))

@@ -1,5 +1,6 @@
 //! Aborted transactions: what `read_committed` readers see, whatever happened to the files in between.
 
+use proptest::{collection::vec, option, prelude::*, sample::select};
 use protocol::records::ControlRecordType;
 
 use super::*;
@@ -374,15 +375,11 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
     for (ended, other) in [(1, 2), (2, 1)] {
         // The index has the producer's next abort, it continues in a new epoch, or the other one's marker follows.
         let cases = [
-            (vec![marker(other, Commit), transactional(ended, 1), marker(ended, Abort)], true),
-            (vec![transactional_in(ProducerEpoch(1), ended, 0), transactional(other, 1), marker(other, Commit)], true),
-            (vec![transactional(ended, 1), marker(other, Commit), marker(ended, Commit)], true),
-            (
-                vec![transactional(ended, 1), transactional(other, 1), marker(other, Commit), marker(ended, Commit)],
-                false,
-            ),
+            vec![marker(other, Commit), transactional(ended, 1), marker(ended, Abort)],
+            vec![transactional_in(ProducerEpoch(1), ended, 0), transactional(other, 1), marker(other, Commit)],
+            vec![transactional(ended, 1), marker(other, Commit), marker(ended, Commit)],
         ];
-        for (case, (later, is_evident)) in cases.into_iter().enumerate() {
+        for (case, later) in cases.into_iter().enumerate() {
             let mut node = Node::new(&FaultDisk::new(1));
             let mut log = node.open(one_batch_each());
             for mut bytes in [transactional(1, 0), transactional(2, 0), marker(ended, Abort)].into_iter().chain(later) {
@@ -399,11 +396,93 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
             let mut log = node.open(one_batch_each());
             let crate::NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!() };
             log.give_up(&mut repair, Offset(2)..Offset(3)).unwrap();
-            let (aborted, continued) = (repair.presumed_aborted(), repair.presumed_continued());
-            assert_eq!((aborted.len(), continued.len()), (1, usize::from(!is_evident)), "{ended}, case {case}");
-            assert!(!is_evident || aborted[0].0 == ProducerId(ended), "{ended}, case {case}");
+            assert_eq!(repair.presumed_aborted(), [(ProducerId(ended), Offset(ended - 1))], "case {case}");
+            assert_eq!(repair.ambiguous(), [(ProducerId(other), Offset(other - 1))], "case {case}");
         }
     }
+}
+
+/// Appends a marker or a record for each producer. Returns the producer and offset of each aborted record.
+fn append_script(log: &mut Log, script: &[(i64, Option<ControlRecordType>)]) -> Vec<(i64, i64)> {
+    let (mut sequences, mut open, mut aborted) = ([0.., 0.., 0..], Vec::new(), Vec::new());
+    for (offset, &(producer, kind)) in (0..).zip(script) {
+        if let Some(kind) = kind {
+            append(log, &marker(producer, kind)).unwrap();
+            aborted.extend(open.extract_if(.., |(id, _)| *id == producer).filter(|_| kind == ControlRecordType::Abort));
+        } else {
+            append(log, &transactional(producer, sequences[producer as usize].next().unwrap())).unwrap();
+            open.push((producer, offset));
+        }
+    }
+    append(log, &batch(1)).unwrap();
+    aborted
+}
+
+/// Discards the holes without ambiguous transactions, as a broker does that is asked repeatedly.
+fn discard_unless_ambiguous(log: &mut Log) {
+    let mut from = Offset::ZERO;
+    while let NextRepair::Job(mut repair) = log.next_repair(from, NOW).unwrap() {
+        repair.remaining().into_iter().for_each(|offsets| log.give_up(&mut repair, offsets).unwrap());
+        from = repair.offsets().end;
+        if repair.ambiguous().is_empty() && repair.has_progress() {
+            assert!(log.begin_repair(&mut repair).unwrap());
+            let group = repair.write(&mut |_| true).unwrap();
+            let crate::Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("stale") };
+            log.swapped(&swap, swap.run().map(drop)).unwrap();
+            sync(log, SyncScope::Records);
+            from = Offset::ZERO;
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1000))]
+
+    #[test]
+    fn a_discard_exposes_no_aborted_record_unless_it_reports_ambiguous_transactions(
+        script in vec((0..3i64, option::of(select(&[ControlRecordType::Commit, ControlRecordType::Abort]))), 14),
+        // Each lost batch, and whether its indexes and its snapshot are lost too.
+        lost in vec((1..14i64, any::<bool>()), 1..4),
+        loses_producers: bool,
+    ) {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(one_batch_each());
+        let mut aborted = append_script(&mut log, &script);
+        aborted.retain(|(_, offset)| lost.iter().all(|(base, _)| base != offset));
+        node.stop(log);
+        unlink(&node, |name| {
+            let is_lost = |&(base, is_all)| name.starts_with(&format!("{base:020}.{}", if is_all { "" } else { "log" }));
+            let has_producers = name.ends_with(".snapshot") || name == crate::producer_state::OWN_FILE_NAME;
+            lost.iter().any(is_lost) || loses_producers && has_producers
+        });
+        let mut log = node.open(one_batch_each());
+        discard_unless_ambiguous(&mut log);
+        if log.damage().is_empty() {
+            // A new replica only has the batches.
+            let mut replica = Node::new(&FaultDisk::new(2)).open(one_batch_each());
+            for (_, bytes) in repair::content(&node, &mut log).batches {
+                replica.append_as_follower(&bytes, NOW).unwrap();
+            }
+            for listed in [listed(&log), listed(&replica)] {
+                for &(producer, offset) in &aborted {
+                    let is_listed = listed.iter().any(|&(id, from, to)| id == producer && (from..to).contains(&offset));
+                    prop_assert!(is_listed, "offset {offset} is exposed");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_discard_in_the_compacted_part_counts_as_a_purge() {
+    let config = LogConfig { compact: true, ..one_batch_each() };
+    let mut node = scripted(&FaultDisk::new(1), config);
+    unlink(&node, |name| name == format!("{:020}.log", 6));
+    let mut log = segment_list::open_replicated(&mut node, config);
+    log.shared.set_checkpoint(crate::Checkpoint::Cleaner, &log.partition, Some(Offset(10)));
+    assert_eq!(log.purged_offset(), Offset::ZERO);
+    discard_unless_ambiguous(&mut log);
+    assert_eq!(log.purged_offset(), Offset(7));
 }
 
 #[test]
