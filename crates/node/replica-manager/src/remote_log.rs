@@ -2,7 +2,7 @@
 
 use std::{any::Any, fmt, sync::Arc};
 
-use metadata::Image;
+use metadata::{Image, mirror::Truncation};
 use protocol::types::{LeaderEpoch, Monotonic, Now, Offset, Timestamp};
 use replication::{
     follower::Position,
@@ -63,11 +63,12 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     fn last_copied_offset(&self, key: PartitionKey, epochs: Epochs<'_>) -> Option<Offset>;
 
     /// The last leader epoch and the end offset of the remote segments; `None` until the remote log metadata is loaded.
-    fn remote_end(&self, key: PartitionKey) -> Option<(LeaderEpoch, Offset)>;
+    /// Segments with records that `truncation` has removed do not count.
+    fn remote_end(&self, key: PartitionKey, truncation: Option<Truncation>) -> Option<(LeaderEpoch, Offset)>;
 
     /// Whether remote segments may have records from `end` on. A leader with an empty log must not serve until it has
     /// moved past them.
-    fn may_extend_beyond(&self, key: PartitionKey, end: Offset) -> bool;
+    fn may_extend_beyond(&self, key: PartitionKey, truncation: Option<Truncation>, end: Offset) -> bool;
 
     /// Requests that a follower restart its log after a remote segment. Its fetcher is woken afterward.
     fn request_tier_state(&self, key: PartitionKey, state: TierState);

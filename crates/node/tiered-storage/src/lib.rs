@@ -240,7 +240,7 @@ impl RemoteLogManager {
         match self.expected_content(now) {
             ExpectedContent::Copy(last) if last.key != key && !store.answers_for(&last) && store.is_there() => {
                 let cache = self.segment_metadata.lock();
-                let own = cache.copies.get(&key).and_then(Copies::newest);
+                let own = cache.copies.get(&key).and_then(|copies| copies.newest(|_| true));
                 own.map_or(ExpectedContent::Some, |copy| ExpectedContent::Copy(cache.name(key, copy)))
             }
             expected => expected,

@@ -2,14 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
-use metadata::Image;
+use metadata::{Image, mirror::Truncation};
 use protocol::types::{LeaderEpoch, Monotonic, Now, Offset, Timestamp};
 use replica_manager::{
     Download, LogView, Partition, ReadError, ReadInfo, ReadRequest, RemoteLog, RepairRead, TierState, TimestampLookup,
 };
-use replication::remote_log::{Copies, Epochs, PartitionKey};
+use replication::remote_log::{Epochs, PartitionKey};
 
-use super::{RemoteLogManager, activity::Cause, index_cache::SegmentRequest};
+use super::{RemoteLogManager, activity::Cause, index_cache::SegmentRequest, tier_state::last_segment};
 
 impl RemoteLog for RemoteLogManager {
     fn is_enabled(&self) -> bool {
@@ -74,12 +74,13 @@ impl RemoteLog for RemoteLogManager {
         }
     }
 
-    fn may_extend_beyond(&self, key: PartitionKey, end: Offset) -> bool {
+    fn may_extend_beyond(&self, key: PartitionKey, truncation: Option<Truncation>, end: Offset) -> bool {
         let cache = self.segment_metadata.lock();
         if !cache.is_loaded(key) {
             return self.is_enabled();
         }
-        let has_more = cache.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
+        let newest = cache.copies.get(&key).and_then(|copies| last_segment(copies, truncation));
+        let has_more = newest.is_some_and(|newest| newest.offsets.end > end);
         drop(cache);
         // A client is waiting, so look now. After a failure, retry only at the usual interval.
         if has_more && !self.tier_states.lock().stuck.contains_key(&key) {
@@ -88,9 +89,9 @@ impl RemoteLog for RemoteLogManager {
         has_more
     }
 
-    fn remote_end(&self, key: PartitionKey) -> Option<(LeaderEpoch, Offset)> {
+    fn remote_end(&self, key: PartitionKey, truncation: Option<Truncation>) -> Option<(LeaderEpoch, Offset)> {
         let cache = self.segment_metadata.lock();
-        let newest = cache.copies.get(&key).and_then(Copies::newest);
+        let newest = cache.copies.get(&key).and_then(|copies| last_segment(copies, truncation));
         let end = newest.and_then(|newest| Some((newest.epochs.last()?.0, newest.offsets.end)));
         (cache.is_loaded(key) || self.store.is_none()).then(|| end.unwrap_or((LeaderEpoch::NONE, Offset::ZERO)))
     }

@@ -17,12 +17,13 @@
 
 use std::sync::Arc;
 
+use metadata::mirror::Truncation;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Now},
 };
 use replica_manager::{Partition, RemoteLog, ReplicaManager, TierState};
-use replication::remote_log::PartitionKey;
+use replication::remote_log::{Copies, Copy, PartitionKey};
 
 use super::RemoteLogManager;
 
@@ -40,6 +41,17 @@ pub(crate) struct TierStates {
     pub(crate) stuck: SortedMap<PartitionKey, String>,
 }
 
+/// The segment after which a leader without records continues. A mirror's `truncation` leaves the remote segments in
+/// place, but their records must not come back.
+pub(crate) fn last_segment(copies: &Copies, truncation: Option<Truncation>) -> Option<&Copy> {
+    copies.newest(|copy| {
+        let last = truncation.zip(copy.epochs.last());
+        last.is_none_or(|(truncation, (epoch, _))| {
+            *epoch >= truncation.leader_epoch || copy.offsets.end <= truncation.offset
+        })
+    })
+}
+
 impl RemoteLogManager {
     /// Lets a leader without records begin behind the last copy, if there is one.
     pub(crate) fn continue_leader(&self, partition: &Partition) {
@@ -50,9 +62,10 @@ impl RemoteLogManager {
             return;
         }
         let (key, end) = (partition.key(), partition.log_end());
+        let truncation = partition.config().truncation(partition.index());
         let cache = self.segment_metadata.lock();
         let Some(copies) = cache.copies.get(&key).filter(|_| cache.is_loaded(key)) else { return };
-        let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
+        let Some(newest) = last_segment(copies, truncation).filter(|newest| newest.offsets.end > end) else { return };
         let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
@@ -177,5 +190,46 @@ impl RemoteLogManager {
             }
             error.to_string()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::types::{Offset, Timestamp, Uuid};
+    use replication::remote_log::{Record, State};
+
+    use super::*;
+
+    fn upload(copies: &mut Copies, epoch: i32, start: i64, end: i64) {
+        let (id, at) = (Uuid([end as u8; 16]), Timestamp(0));
+        let copy = Copy {
+            id,
+            offsets: Offset(start)..Offset(end),
+            epochs: [(LeaderEpoch(epoch), Offset(start))].into(),
+            newest: at,
+            size: 100,
+            has_aborted: Some(false),
+            checksums: None,
+            state: State::Copying,
+            changed_at: at,
+        };
+        for record in [Record::Began(copy), Record::Changed { id, to: Some(State::Copied), at }] {
+            assert!(copies.replay(record, Offset::ZERO));
+        }
+    }
+
+    #[test]
+    fn a_leader_does_not_continue_after_records_that_its_mirror_has_truncated() {
+        let end = |copies: &Copies, to: Option<i64>| {
+            let truncation = to.map(|to| Truncation { offset: Offset(to), leader_epoch: LeaderEpoch(2) });
+            last_segment(copies, truncation).map(|copy| copy.offsets.end.0)
+        };
+        let mut copies = Copies::default();
+        upload(&mut copies, 0, 0, 5);
+        upload(&mut copies, 1, 5, 11);
+        let ends = [None, Some(11), Some(10), Some(5), Some(4)].map(|to| end(&copies, to));
+        assert_eq!(ends, [Some(11), Some(11), Some(5), Some(5), None]);
+        upload(&mut copies, 2, 5, 8);
+        assert_eq!(end(&copies, Some(5)), Some(8));
     }
 }

@@ -553,10 +553,10 @@ impl Copies {
         found
     }
 
-    /// The complete copy with the last record of the newest leader epoch.
+    /// The complete copy with the last record of the newest leader epoch, among those that `is_valid`.
     #[must_use]
-    pub fn newest(&self) -> Option<&Copy> {
-        let complete = self.copies.values().filter(|copy| copy.state == State::Copied);
+    pub fn newest(&self, is_valid: impl Fn(&Copy) -> bool) -> Option<&Copy> {
+        let complete = self.copies.values().filter(|copy| copy.state == State::Copied && is_valid(copy));
         complete.max_by_key(|copy| (copy.epochs.last().map(|(epoch, _)| *epoch), copy.offsets.end))
     }
 

@@ -57,7 +57,9 @@ impl LogOpener {
         let resolution = self.lost_ends.resolution(&self.metadata_cache, self.key(), term.epoch);
         // A leader has to compare its log with the remote store too.
         let remote = config.remote.as_ref().filter(|_| resolution == Some(Resolution::Lead));
-        let remote_end = remote.map(|remote| remote.remote_end(self.key()).ok_or(OpenLogError::LostEnd)).transpose()?;
+        let truncation = config.truncation(self.key().1);
+        let remote_end =
+            remote.map(|remote| remote.remote_end(self.key(), truncation).ok_or(OpenLogError::LostEnd)).transpose()?;
         if resolution.is_none() && self.lost_ends.contains(self.key()) {
             return Err(OpenLogError::LostEnd);
         }

@@ -48,6 +48,14 @@ pub(super) struct Mirroring {
     reset_end: Option<Offset>,
 }
 
+impl PartitionConfig {
+    /// What an operator has allowed the topic's mirror to delete from a partition.
+    #[must_use]
+    pub fn truncation(&self, partition: i32) -> Option<Truncation> {
+        self.topic.mirror.as_ref()?.truncations.get(&partition).copied()
+    }
+}
+
 impl OpenPartition {
     /// Call this after a change of the config or the term.
     pub(super) fn update_mirroring(&mut self, config: &PartitionConfig) {
@@ -66,6 +74,10 @@ impl OpenPartition {
             new.reset_end = in_same_state.filter(|old| old.epoch == epoch).and_then(|old| old.reset_end);
         }
         self.mirroring = Some(Box::new(new));
+    }
+
+    pub(super) fn truncation(&self) -> Option<Truncation> {
+        self.truncation_in(&self.mirroring.as_ref()?.mirror)
     }
 
     fn truncation_in(&self, mirror: &TopicMirror) -> Option<Truncation> {
@@ -99,8 +111,7 @@ impl OpenPartition {
 
     /// Whether an operator has allowed this follower to delete its records from `to` on.
     pub(super) fn may_truncate_committed(&self, to: Offset) -> bool {
-        let truncation = self.mirroring.as_ref().and_then(|it| self.truncation_in(&it.mirror));
-        truncation.is_some_and(|it| (it.offset..self.log.end()).contains(&to) && self.is_covered_by(it))
+        self.truncation().is_some_and(|it| (it.offset..self.log.end()).contains(&to) && self.is_covered_by(it))
     }
 
     /// Whether this leader has yet to truncate its log.

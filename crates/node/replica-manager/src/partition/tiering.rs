@@ -68,7 +68,7 @@ impl OpenPartition {
             remote.request_abort(self.key());
             return true;
         }
-        self.lacks_records() && remote.may_extend_beyond(self.key(), self.log.end())
+        self.lacks_records() && remote.may_extend_beyond(self.key(), self.truncation(), self.log.end())
     }
 
     fn key(&self) -> PartitionKey {

@@ -127,7 +127,7 @@ impl ReplicaManager {
         let config = partition.config();
         let Some((remote, commit)) = config.remote.as_ref().zip(lost_commit) else { return Some(local) };
         // As the leader, this replica would continue after the remote segments, which may have all that it lost.
-        let (epoch, offset) = remote.remote_end(key)?;
+        let (epoch, offset) = remote.remote_end(key, config.truncation(index))?;
         Some(if epoch >= lost.epoch && offset >= commit.offset { LogEnd { epoch, offset, ..local } } else { local })
     }
 
