@@ -109,8 +109,13 @@ impl World {
                 self.checks.leaders.known.insert((id, p), now);
                 let elsewhere = self.records_elsewhere((i, p), host, &seen);
                 self.history.succeed(i, p, host, &seen, &elsewhere);
-                let log = &mut self.history.topics[i].partitions[p];
+                let topic = &mut self.history.topics[i];
+                let log = &mut topic.partitions[p];
+                if topic.allows_unclean_elections {
+                    log.doubt_remote_records(&seen);
+                }
                 log.takeovers.push((now.0, end));
+                log.may_forget_batches |= self.hosts[host].disk_changed_ns.is_some();
                 log.may_have_duplicates |= log.losses > 0 && start < end && seen.local_start == end;
             }
             if self.history.topics[i].allows_unclean_elections {

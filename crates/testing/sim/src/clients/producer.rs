@@ -322,10 +322,12 @@ impl Producer {
             // The batch was written so long ago that the leader has forgotten its offset.
             ErrorCode::DUPLICATE_SEQUENCE_NUMBER if self.is_idempotent => {}
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if self.is_idempotent => {
-                let losses = cx.history.topics[target.topic].partitions[target.partition].losses;
+                let log = &mut cx.history.topics[target.topic].partitions[target.partition];
+                let is_lost = log.losses > target.losses || target.id.is_none();
                 if !target.is_oldest(&batch) {
                     target.requeue(batch);
-                } else if losses > target.losses || target.id.is_none() {
+                } else if is_lost || log.may_forget_batches {
+                    log.may_have_duplicates |= !is_lost;
                     cx.note(format_args!("{name} begins lane {} again", target.lane));
                     target.id = None;
                     target.requeue(batch);

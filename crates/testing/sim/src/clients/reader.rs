@@ -273,6 +273,10 @@ impl Reader {
                 };
                 let place = &mut self.places[i];
                 let asked = self.sessions.get(&from).and_then(|session| session.told.get(&i));
+                if asked.is_some_and(|(position, _)| *position > place.position) {
+                    // It has rewound meanwhile, with another leader.
+                    continue;
+                }
                 let epoch = asked.map_or(LeaderEpoch::NONE, |(_, epoch)| *epoch);
                 if cx.history.is_cluster && self.version < 9 {
                     // This version does not send the epoch, so the response may come from a later one.

@@ -95,7 +95,10 @@ impl World {
         let partitions = self.history.topics.iter().enumerate().flat_map(|(i, topic)| {
             topic.partitions.iter().enumerate().filter_map(move |(p, log)| Some(((i, p), log.held(host)?)))
         });
-        let held = partitions.collect();
+        // Records may still be only in the journal. Once its node has registered again, the copy looks like a disk that
+        // Apache Kafka has used since, on which a replay would corrupt the logs.
+        let has_replayed = self.hosts[host].node.as_ref().is_some_and(|node| node.is_up());
+        let held = partitions.filter(|_| has_replayed).collect();
         let is_corrupt =
             self.hosts[host].has_lost_an_end || self.replicas.iter().any(|log| log.hosts[host].was_corrupted);
         self.hosts[host].backup = Some(Backup { disk: self.hosts[host].disk.fork(), held, is_corrupt });

@@ -61,6 +61,8 @@ pub(crate) struct PartitionLog {
     /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch
     /// of each producer, so retries of earlier ones are written again, as in Apache Kafka.
     pub(crate) may_have_duplicates: bool,
+    /// Whether a leader has had another disk. It may then have loaded such a snapshot, too.
+    pub(crate) may_forget_batches: bool,
     /// Where the log ended when each leader took over.
     pub(crate) takeovers: Vec<(LeaderEpoch, i64)>,
     /// By host: what its disk must still have.
@@ -169,6 +171,16 @@ impl PartitionLog {
         // Before that, the records are in the remote store, which is read in the end.
         let known = self.by_offset.range(start.max(local_start)..).map(|(offset, known)| (*offset, known.value));
         Ok(known.filter(|(offset, value)| there.get(offset) != Some(value)).collect())
+    }
+
+    /// Forgets the remote records that an earlier new leader has written. After an unclean election, the remote
+    /// segments of `seen` may have those that they had replaced.
+    pub(crate) fn doubt_remote_records(&mut self, seen: &Seen) {
+        let fork = self.takeovers.iter().skip(1).map(|(_, end)| *end).min();
+        if let Some(fork) = fork.filter(|fork| *fork < seen.local_start) {
+            let known = self.by_offset.range(fork..seen.local_start).map(|(offset, known)| (*offset, known.value));
+            self.forget(&known.collect::<Vec<_>>(), seen.end);
+        }
     }
 
     /// Forgets records that were lost in an allowed way. The log now ends at `end`.
