@@ -63,7 +63,7 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     fn last_copied_offset(&self, key: PartitionKey, epochs: Epochs<'_>) -> Option<Offset>;
 
     /// The last leader epoch and the end offset of the remote segments; `None` until the remote log metadata is loaded.
-    /// Segments with records that `truncation` has removed do not count.
+    /// They do not count if they end with records that `truncation` has removed.
     fn remote_end(&self, key: PartitionKey, truncation: Option<Truncation>) -> Option<(LeaderEpoch, Offset)>;
 
     /// Whether remote segments may have records from `end` on. A leader with an empty log must not serve until it has

@@ -9,7 +9,12 @@ use replica_manager::{
 };
 use replication::remote_log::{Epochs, PartitionKey};
 
-use super::{RemoteLogManager, activity::Cause, index_cache::SegmentRequest, tier_state::last_segment};
+use super::{
+    RemoteLogManager,
+    activity::Cause,
+    index_cache::SegmentRequest,
+    tier_state::{last_segment, truncated_from},
+};
 
 impl RemoteLog for RemoteLogManager {
     fn is_enabled(&self) -> bool {
@@ -92,6 +97,8 @@ impl RemoteLog for RemoteLogManager {
     fn remote_end(&self, key: PartitionKey, truncation: Option<Truncation>) -> Option<(LeaderEpoch, Offset)> {
         let cache = self.segment_metadata.lock();
         let newest = cache.copies.get(&key).and_then(|copies| last_segment(copies, truncation));
+        // Any replica with the records is a better leader than one that would bring truncated ones back.
+        let newest = newest.filter(|newest| truncated_from(newest, truncation).is_none());
         let end = newest.and_then(|newest| Some((newest.epochs.last()?.0, newest.offsets.end)));
         (cache.is_loaded(key) || self.store.is_none()).then(|| end.unwrap_or((LeaderEpoch::NONE, Offset::ZERO)))
     }

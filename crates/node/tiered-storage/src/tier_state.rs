@@ -20,7 +20,7 @@ use std::sync::Arc;
 use metadata::mirror::Truncation;
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{LeaderEpoch, Now},
+    types::{LeaderEpoch, Now, Offset},
 };
 use replica_manager::{Partition, RemoteLog, ReplicaManager, TierState};
 use replication::remote_log::{Copies, Copy, PartitionKey};
@@ -42,14 +42,15 @@ pub(crate) struct TierStates {
 }
 
 /// The segment after which a leader without records continues. A mirror's `truncation` leaves the remote segments in
-/// place, but their records must not come back.
+/// place, so those with only truncated records do not count.
 pub(crate) fn last_segment(copies: &Copies, truncation: Option<Truncation>) -> Option<&Copy> {
-    copies.newest(|copy| {
-        let last = truncation.zip(copy.epochs.last());
-        last.is_none_or(|(truncation, (epoch, _))| {
-            *epoch >= truncation.leader_epoch || copy.offsets.end <= truncation.offset
-        })
-    })
+    copies.newest(|copy| truncated_from(copy, truncation).is_none_or(|from| copy.offsets.start < from))
+}
+
+/// The offset of a mirror's `truncation`, if that has removed records of `copy`.
+pub(crate) fn truncated_from(copy: &Copy, truncation: Option<Truncation>) -> Option<Offset> {
+    let (Truncation { offset, leader_epoch }, (last_epoch, _)) = truncation.zip(copy.epochs.last())?;
+    (*last_epoch < leader_epoch && offset < copy.offsets.end).then_some(offset)
 }
 
 impl RemoteLogManager {
@@ -69,6 +70,14 @@ impl RemoteLogManager {
         let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
+        if let Some(from) = truncated_from(newest, truncation) {
+            // A log cannot end inside a remote segment, and the rest of this one has no other copy.
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?partition, %from, to = %state.from,
+                "the leader resumes after a remote segment with records that its mirror had truncated"
+            );
+        }
         drop(cache);
         protocol::mark!("tiers.leader-skips-remote-records");
         self.request_tier_state(partition.key(), state);
@@ -195,7 +204,7 @@ impl RemoteLogManager {
 
 #[cfg(test)]
 mod tests {
-    use protocol::types::{Offset, Timestamp, Uuid};
+    use protocol::types::{Timestamp, Uuid};
     use replication::remote_log::{Record, State};
 
     use super::*;
@@ -205,7 +214,7 @@ mod tests {
         let copy = Copy {
             id,
             offsets: Offset(start)..Offset(end),
-            epochs: [(LeaderEpoch(epoch), Offset(start))].into(),
+            epochs: [(LeaderEpoch(epoch), Offset(start))].into_iter().collect(),
             newest: at,
             size: 100,
             has_aborted: Some(false),
@@ -219,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_does_not_continue_after_records_that_its_mirror_has_truncated() {
+    fn a_leader_does_not_continue_after_segments_that_its_mirror_has_truncated() {
         let end = |copies: &Copies, to: Option<i64>| {
             let truncation = to.map(|to| Truncation { offset: Offset(to), leader_epoch: LeaderEpoch(2) });
             last_segment(copies, truncation).map(|copy| copy.offsets.end.0)
@@ -227,8 +236,8 @@ mod tests {
         let mut copies = Copies::default();
         upload(&mut copies, 0, 0, 5);
         upload(&mut copies, 1, 5, 11);
-        let ends = [None, Some(11), Some(10), Some(5), Some(4)].map(|to| end(&copies, to));
-        assert_eq!(ends, [Some(11), Some(11), Some(5), Some(5), None]);
+        let ends = [None, Some(11), Some(10), Some(5), Some(0)].map(|to| end(&copies, to));
+        assert_eq!(ends, [Some(11), Some(11), Some(11), Some(5), None]);
         upload(&mut copies, 2, 5, 8);
         assert_eq!(end(&copies, Some(5)), Some(8));
     }
