@@ -91,6 +91,8 @@ pub struct Wanted {
     pub log_start: Offset,
     /// `None` if the log has no offset gaps.
     pub compaction: Option<Compaction>,
+    /// Whether the topic is compacted. Its gaps may also come from a discard or an earlier policy.
+    pub is_compacted: bool,
     /// The start of the first hole, if no transaction is open there.
     pub outside_transactions: Option<Offset>,
     /// The base offsets and CRCs of those lost batches whose headers are left.
@@ -333,8 +335,12 @@ impl Search {
             if trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete) {
                 self.note_incompatible(source);
             }
-            if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
-                join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
+            match gap.filter(|_| has_epoch && trust == Trust::Gaps) {
+                Some(gap) if self.may_hide_marker(&hole, &gap, assumed) => self.note_incompatible(source),
+                Some(offsets) => {
+                    join(&mut pieces, Piece { offsets, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
+                }
+                None => {}
             }
             if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
                 join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
@@ -354,6 +360,16 @@ impl Search {
             self.cursor = ends.unwrap_or(hole.end);
         }
         pieces
+    }
+
+    /// Whether the `gap` of a source may be a discard without a marker that this log needs. The source has written none
+    /// for a transaction whose records it had compacted away.
+    fn may_hide_marker(&self, hole: &OffsetRange, gap: &OffsetRange, source: Compaction) -> bool {
+        // A discard in the compacted part also counts as a purge, which only a salvage ignores.
+        let may_be_discard = self.salvages(hole) || gap.end > source.cleaned;
+        let is_behind = self.wanted.compaction.is_some_and(|own| own.cleaned < source.cleaned);
+        let may_be_open = self.wanted.is_compacted && self.outside_transactions != Some(hole.start);
+        self.mode == Mode::Merge && may_be_discard && is_behind && may_be_open
     }
 
     fn note_incompatible(&mut self, source: Source) {
@@ -439,7 +455,11 @@ impl Search {
     /// independently would differ. One that has such batches goes first, and among several, the lowest ID.
     #[must_use]
     pub fn awaits_other_discard(&self, own: BrokerId, has_unverified: bool) -> bool {
-        let missing = self.missing();
+        let mut missing = self.missing();
+        if has_unverified {
+            // Holes are discarded in order, so the other replica may be waiting for this one's first hole.
+            missing.truncate(1);
+        }
         let is_missing =
             |offsets: &OffsetRange| missing.iter().any(|it| it.start < offsets.end && offsets.start < it.end);
         self.unverified.iter().any(|(id, offsets)| (!has_unverified || *id < own) && is_missing(offsets))

@@ -143,6 +143,11 @@ impl Repair {
         self.outside_transactions
     }
 
+    #[must_use]
+    pub fn is_compacted(&self) -> bool {
+        self.target.config.compact
+    }
+
     /// Whether the log may have offset gaps.
     #[must_use]
     pub fn has_gaps(&self) -> bool {

@@ -293,6 +293,7 @@ impl Task {
             holes,
             log_start: repair.log_start(),
             compaction,
+            is_compacted: repair.is_compacted(),
             outside_transactions,
             lost_batches,
             discards: discards.to_vec(),

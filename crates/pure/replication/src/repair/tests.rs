@@ -166,6 +166,36 @@ fn an_incompatible_source_is_only_used_for_the_holes_that_are_being_discarded() 
     assert_eq!(run_for(wanted, &[with(0, Stored::Intact)], Mode::Merge, at(0, 0)).1, [6]);
 }
 
+#[test]
+fn a_discard_of_a_more_compacted_source_is_not_copied_into_an_open_transaction() {
+    let at = |cleaned| Some(Compaction { cleaned: Offset(cleaned), purged: Offset::ZERO });
+    // How far this log and the source are compacted, whether a discard is pending, and whether the gap is copied.
+    let cases = [(0, 12, true, false), (0, 2, false, false), (0, 12, false, true), (2, 2, true, true)];
+    for ((own, source, is_discarded, is_copied), is_open) in cases.into_iter().flat_map(|it| [(it, true), (it, false)])
+    {
+        let holes = Vec::from([Offset(4)..Offset(6)]);
+        let wanted = Wanted {
+            discards: if is_discarded { holes.clone() } else { Vec::new() },
+            holes,
+            compaction: at(own),
+            is_compacted: true,
+            outside_transactions: (!is_open).then_some(Offset(4)),
+            ..Wanted::default()
+        };
+        let (search, _) = run_for(wanted, &[with(2, Stored::Absent)], Mode::Merge, at(source));
+        assert_eq!(search.missing().is_empty(), is_copied || !is_open, "{own}, {source}, {is_discarded}, {is_open}");
+    }
+}
+
+#[test]
+fn a_replica_with_unverified_batches_only_waits_for_a_discard_of_its_first_hole() {
+    let wanted = Wanted { holes: vec![Offset(2)..Offset(4), Offset(6)..Offset(8)], ..Wanted::default() };
+    let mut search = Search::new(wanted, Mode::Merge, vec![replica(1)]);
+    search.take(Response::Lacks { until: Offset(4) }, &Exact);
+    search.take(Response::Unverified { until: Offset(8) }, &Exact);
+    assert!(search.awaits_other_discard(BrokerId(2), false) && !search.awaits_other_discard(BrokerId(2), true));
+}
+
 /// Otherwise two logs with holes could wait for each other forever, because a hole stops compaction.
 #[test]
 fn outside_transactions_a_log_only_has_to_be_compacted_to_the_end_of_its_hole() {

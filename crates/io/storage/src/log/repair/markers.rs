@@ -127,7 +127,10 @@ impl Log {
             is_own_index,
         };
         let Some(unindexed) = unindexed else { return Ok(complete(own, true)) };
-        if let Some(aborted) = repair.evidence.iter().find_map(|evidence| evidence.about(offsets)) {
+        if let Some(mut aborted) = repair.evidence.iter().find_map(|evidence| evidence.about(offsets)) {
+            // This log may have received an abort since.
+            let is_later = |at: Offset| at >= offsets.end && !self.stale.overlaps(&(at..at.plus(1)));
+            aborted.extend(own.into_iter().filter(|entry| is_later(entry.last_offset)));
             return Ok(complete(aborted, false));
         }
         // Producer state that was rebuilt across a hole has missed the markers in it.
@@ -161,7 +164,7 @@ impl Log {
             .collect();
         let is_decided = |id: ProducerId, start: Offset| {
             aborted.iter().any(|entry| entry.producer_id == id && entry.first_offset <= start)
-                || still_open.contains(&(start, id))
+                || still_open.iter().any(|&(first, producer)| producer == id && first <= start)
         };
         let mut others: Vec<_> = open.iter().map(|(id, start)| (*id, *start)).collect();
         others.retain(|(id, start)| !is_decided(*id, *start));

@@ -49,7 +49,7 @@ impl Repair {
         self.check_space(0)?;
         let lost_batches = self.lost_batches()?.into_iter().collect();
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
-        writer.purged = self.purged.max(self.dropped_markers_to).min(self.sealed_to);
+        writer.purged = self.purged.max(self.dropped_markers_to.min(self.cleaned)).min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;

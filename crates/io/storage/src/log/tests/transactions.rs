@@ -474,6 +474,22 @@ proptest! {
 }
 
 #[test]
+fn a_discard_does_not_commit_an_open_transaction_whose_first_batch_is_lost() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(one_batch_each());
+    for bytes in [batch(1), transactional(1, 0), transactional(1, 1), batch(1), batch(1)] {
+        append(&mut log, &bytes).unwrap();
+    }
+    node.stop(log);
+    unlink(&node, |name| [1, 3].iter().any(|base| name == format!("{base:020}.log")) || name.ends_with(".snapshot"));
+    let mut log = node.open(one_batch_each());
+    discard_unless_ambiguous(&mut log);
+    let bases: Vec<_> =
+        repair::content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0).collect();
+    assert_eq!(bases, [0, 2, 4]);
+}
+
+#[test]
 fn a_discard_in_the_compacted_part_counts_as_a_purge() {
     let config = LogConfig { compact: true, ..one_batch_each() };
     let mut node = scripted(&FaultDisk::new(1), config);
