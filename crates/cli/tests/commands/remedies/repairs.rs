@@ -177,7 +177,7 @@ fn a_discard_that_could_commit_an_aborted_transaction_has_to_be_forced() {
     });
     aborted.kill().unwrap();
     aborted.wait().unwrap();
-    site.ok("transaction terminate aborted --yes");
+    site.ok("transaction terminate aborted");
     site.until(|| segment(&site, 1, 2).exists().then_some(()));
     assert!(committed.wait().unwrap().success());
     site.until(|| site.ok("consume orders --isolation read_committed").find("committed"));
