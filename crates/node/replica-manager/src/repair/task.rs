@@ -471,7 +471,7 @@ impl Task {
             tracing::error!(
                 target: LOG_TARGET,
                 ?partition, %producer, %first_offset,
-                "the discard was forced, so a transaction that may have ended there shares its producer's next marker"
+                "the discard was forced, so a transaction whose marker may be lost ends with its producer's next one"
             );
         }
         for (producer, first_offset) in omitted {
