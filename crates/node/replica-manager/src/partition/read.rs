@@ -595,9 +595,12 @@ impl OpenPartition {
         }
         match (request.hole_policy, error) {
             (HolePolicy::Report, storage::ReadError::Damaged(hole)) => {
-                let (until, has_unverified) = (hole.offsets.end, hole.flaw == storage::Flaw::Replaced);
+                let is_unverified = hole.flaw == storage::Flaw::Replaced;
+                // Otherwise the other replica would wait for this one to discard the gap before the hole.
+                let is_ahead = is_unverified && request.offset < hole.offsets.start;
+                let until = if is_ahead { hole.offsets.start } else { hole.offsets.end };
                 let aborted = self.log.aborted_in_hole(&(request.offset..until));
-                Err(ReadError::MissingRecords { until, aborted, has_unverified })
+                Err(ReadError::MissingRecords { until, aborted, has_unverified: is_unverified && !is_ahead })
             }
             (HolePolicy::Wait, _) if !self.repair.is_stuck => {
                 Ok((ReadInfo { readable_end: request.offset, is_repairing: true, ..self.empty_read(request) }, None))
