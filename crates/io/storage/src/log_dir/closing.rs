@@ -52,7 +52,8 @@ impl LogDir {
         if !(many && self.file_system.sync()?) {
             for log in stopped {
                 for path in &log.unsynced {
-                    disk.open(path, Open::Existing)?.sync()?;
+                    // The next start notices a deleted file, as it would after a sync of the whole file system.
+                    pass_missing(disk.open(path, Open::Existing).and_then(|file| file.sync()))?;
                 }
             }
         }

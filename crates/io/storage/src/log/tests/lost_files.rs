@@ -31,6 +31,17 @@ fn open_shortened(node: &mut Node, config: LogConfig) -> Log {
 }
 
 #[test]
+fn a_segment_that_is_deleted_before_its_first_sync_does_not_fail_a_clean_stop() {
+    let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { segment_bytes: 1, ..LogConfig::default() });
+    let mut log = node.open(config);
+    (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    unlink(&node, |name| name == segment_name(Offset(1)));
+    node.stop(log);
+    let lost: Vec<_> = node.open(config).damage().into_iter().map(|hole| hole.offsets).collect();
+    assert_eq!(lost, [Offset(1)..Offset(2)]);
+}
+
+#[test]
 fn missing_segments_do_not_expire_with_the_segment_before_them() {
     let mut node = Node::new(&FaultDisk::new(1));
     let config = LogConfig { segment_bytes: 1, retention_ms: 1000, ..LogConfig::default() };
