@@ -68,8 +68,9 @@ impl RemoteLog for RemoteLogManager {
     }
 
     fn request_abort(&self, key: PartitionKey) {
-        if self.tier_states.lock().aborting.insert(key) {
-            self.opening.notify_one();
+        // After a failure, retry only at the usual interval, or requests could keep the worker from other partitions.
+        if !self.tier_states.lock().stuck.contains_key(&key) {
+            self.abort_soon(key);
         }
     }
 

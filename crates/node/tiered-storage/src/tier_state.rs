@@ -57,7 +57,7 @@ impl RemoteLogManager {
     /// Lets a leader without records begin behind the last copy, if there is one.
     pub(crate) fn continue_leader(&self, partition: &Partition) {
         if partition.lacks_markers() {
-            self.request_abort(partition.key());
+            self.abort_soon(partition.key());
         }
         if !partition.lacks_records() {
             return;
@@ -81,6 +81,12 @@ impl RemoteLogManager {
         drop(cache);
         protocol::mark!("tiers.leader-skips-remote-records");
         self.request_tier_state(partition.key(), state);
+    }
+
+    pub(crate) fn abort_soon(&self, key: PartitionKey) {
+        if self.tier_states.lock().aborting.insert(key) {
+            self.opening.notify_one();
+        }
     }
 
     /// Why a leader cannot begin behind its copies, and so serves nobody.
@@ -166,7 +172,7 @@ impl RemoteLogManager {
         let stuck = &mut self.tier_states.lock().stuck;
         match aborted {
             Ok(()) => _ = stuck.remove(&partition.key()),
-            // The next request asks again, and so does the inspector.
+            // The inspector asks again.
             Err(error) => {
                 if stuck.insert(partition.key(), error.to_string()).is_none() {
                     protocol::mark!("tiers.awaits-aborts");
