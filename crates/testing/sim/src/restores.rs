@@ -178,7 +178,7 @@ impl World {
         }
     }
 
-    fn retire_clients(&mut self, is_wanted: impl Fn(&str) -> bool) {
+    pub(crate) fn retire_clients(&mut self, is_wanted: impl Fn(&str) -> bool) {
         for index in 0..self.clients.len() {
             let one = &mut self.clients[index];
             if is_wanted(one.client.name()) {

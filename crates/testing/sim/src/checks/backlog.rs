@@ -46,6 +46,8 @@ impl World {
         self.count("backlogs on full disks");
         // The ends of earlier faults would end these, too.
         drop(self.take_events(|event| matches!(event, Event::Room { .. } | Event::MendStore { .. })));
+        // It compares the topics that it lists with the history, which learns of this one at another moment.
+        self.retire_clients(|name| name.starts_with("admin"));
         let configs = [
             ("milena.durability", "power-loss"),
             ("internal.segment.bytes", "1500"),
