@@ -25,7 +25,9 @@ impl World {
         }
         self.follow_truncation(log, partition);
         let committed = &self.history.ledger.logs[log];
-        if !committed.may_be_truncated() || leads && committed.last_leader_epoch == Some(epoch) {
+        // After a clean election, the replaced leader can only commit records that its successor has.
+        let is_clean = !committed.allows_unclean_elections && !committed.is_being_truncated();
+        if !committed.may_be_truncated() || leads && (is_clean || committed.last_leader_epoch == Some(epoch)) {
             self.follow_commits(host, log, partition)?;
         }
         let committed = &mut self.history.ledger.logs[log];
