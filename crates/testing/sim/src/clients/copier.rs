@@ -505,8 +505,8 @@ impl Copier {
         })?;
         if copies.is_empty() {
             // Nothing new here. Now and then, fetch the committed offset again: another member may have read the
-            // partition.
-            self.position = Some((partition, next)).filter(|_| next > offset || cx.rng.u8(..8) > 0);
+            // partition. In the end, it must not linger here while other partitions have a backlog.
+            self.position = Some((partition, next)).filter(|_| next > offset || !cx.is_ending && cx.rng.u8(..8) > 0);
             if next == offset {
                 self.links.pause(cx, self.pace_us);
             }
