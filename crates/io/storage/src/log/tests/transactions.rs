@@ -451,7 +451,8 @@ proptest! {
         aborted.retain(|(_, offset)| lost.iter().all(|(base, _)| base != offset));
         node.stop(log);
         unlink(&node, |name| {
-            let is_lost = |&(base, is_all)| name.starts_with(&format!("{base:020}.{}", if is_all { "" } else { "log" }));
+            let is_segment = name.ends_with(".log");
+            let is_lost = |&(base, is_all)| name.starts_with(&format!("{base:020}")) && (is_all || is_segment);
             let has_producers = name.ends_with(".snapshot") || name == crate::producer_state::OWN_FILE_NAME;
             lost.iter().any(is_lost) || loses_producers && has_producers
         });
