@@ -57,8 +57,8 @@ pub enum TopicGuard {
     #[error(
         "discarding the lost offsets of partition {partition} could expose aborted records, because the outcome of \
          some transactions is unknown (first offsets: {}). Restore a backup, or use `milena topic trim` to delete \
-         everything up to the lost offsets if the cleanup policy allows it. With --force, each of these transactions \
-         gets the outcome of its producer's next one",
+         everything up to the end of the lost offsets if the cleanup policy allows it. With --force, each of these \
+         transactions gets the outcome of its producer's next one",
         list_offsets(.first_offsets)
     )]
     AmbiguousTransactions { partition: i32, first_offsets: Bounded<i64> },
