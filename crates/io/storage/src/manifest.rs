@@ -9,6 +9,7 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
+//! - list:0:orders 0 <crc>              it has no segment list yet, and its first segment has this offset
 //! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds` (and `stale`, if set)
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
@@ -67,6 +68,8 @@ pub struct ManifestEntry {
 /// What a log has to know even if its segment list is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListBounds {
+    /// Whether a list has been saved. Until then, only `first` is known.
+    pub has_list: bool,
     /// A lower bound of the first segment's base offset.
     pub first: Offset,
     /// See [`Log::purged`](crate::Log::purged). An estimate would keep a repair from using the other replicas.
@@ -78,10 +81,18 @@ pub struct ListBounds {
 }
 
 impl ListBounds {
+    pub(crate) fn unlisted(first: Offset) -> Self {
+        Self { has_list: false, first, purged: Offset::ZERO, truncations: 0, stale: None }
+    }
+
     fn parse(text: &str) -> Option<Self> {
         let numbers = text.split(',').map(|word| word.parse().ok()).collect::<Option<Vec<i64>>>()?;
+        if let [first] = numbers[..] {
+            return Some(Self::unlisted(Offset(first)));
+        }
         let [first, purged, truncations, ref stale @ ..] = numbers[..] else { return None };
         Some(Self {
+            has_list: true,
             first: Offset(first),
             purged: Offset(purged),
             truncations: truncations.try_into().ok()?,
@@ -90,6 +101,9 @@ impl ListBounds {
     }
 
     fn to_text(self) -> String {
+        if !self.has_list {
+            return self.first.to_string();
+        }
         let stale = self.stale.map(|(start, end)| format!(",{start},{end}")).unwrap_or_default();
         format!("{},{},{}{stale}", self.first, self.purged, self.truncations)
     }

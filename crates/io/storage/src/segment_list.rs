@@ -146,7 +146,13 @@ impl Listed {
     pub(crate) fn bounds(&self) -> Option<ListBounds> {
         let is_begun = self.sealed_to > Offset::ZERO || self.epochs.latest().is_some();
         let stale = self.stale.as_ref().map(|stale| (stale.start, stale.end));
-        is_begun.then_some(ListBounds { first: self.first, purged: self.purged, truncations: self.truncations, stale })
+        is_begun.then_some(ListBounds {
+            has_list: true,
+            first: self.first,
+            purged: self.purged,
+            truncations: self.truncations,
+            stale,
+        })
     }
 
     /// Prepares the removal of the segments below `first`.
@@ -549,6 +555,9 @@ impl State {
             return Ok(());
         }
         match shared.disk.rename(&path(dir, self.deferred), &path(dir, first)) {
+            Err(error) if error.is_missing() && shared.list_bounds(&self.partition).is_some_and(|it| !it.has_list) => {
+                return shared.set_list_bounds(&self.partition, Some(ListBounds::unlisted(self.listed.first)));
+            }
             Err(error) if error.is_full() => return self.remove_and_save(shared, dir),
             renamed => renamed?,
         }

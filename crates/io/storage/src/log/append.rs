@@ -487,6 +487,9 @@ impl Log {
             }
             self.remove_active().map_err(|error| self.shared.to_append_error(&error))?;
         }
+        if self.segments.is_empty() {
+            self.note_first_segment(base).map_err(|error| self.shared.to_append_error(&error))?;
+        }
         let segment = Segment::create(&self.shared, &self.dir, base, now, reserve);
         let mut segment = segment.map_err(|error| self.shared.to_append_error(&error))?;
         segment.may_have_gaps = self.may_have_gaps();

@@ -70,20 +70,27 @@ impl Log {
         let is_ignored = bugs::on("segment-list-is-ignored");
         let bounds = self.shared.list_bounds(&self.partition).filter(|_| !is_ignored);
         let first = bounds.map(|bounds| bounds.first);
-        input.expects_list = first.is_some();
-        let found = if is_ignored { Found::Nothing } else { self.read_list(listing, first.is_some(), warnings)? };
+        input.expects_list = bounds.is_some_and(|bounds| bounds.has_list);
+        let found = if is_ignored { Found::Nothing } else { self.read_list(listing, input.expects_list, warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
-        let purged = bounds.map_or(cleaned, |bounds| bounds.purged);
+        let purged = bounds.filter(|bounds| bounds.has_list).map_or(cleaned, |bounds| bounds.purged);
         let truncations = bounds.map_or(0, |bounds| bounds.truncations);
         let stale = bounds.and_then(|bounds| bounds.stale).map(|(start, end)| start..end);
         let listed = Listed { purged, truncations, stale: stale.clone(), ..Listed::default() };
-        let mut expected = Expectation { listed, is_complete: first.is_some(), ..Expectation::default() };
+        let mut expected = Expectation { listed, is_complete: input.expects_list, ..Expectation::default() };
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {
             expected.conflict = self.choose_epochs(None, true, oldest, input);
             expected.is_complete |= self.set_truncated_aside(&expected.conflict, input, &mut listing.bases)?;
-            match first {
-                Some(first) => self.restore_first_segment(first, input, &mut listing.bases)?,
+            match bounds {
+                // An empty first segment is then the result of a power cut.
+                Some(bounds) if !bounds.has_list && oldest <= bounds.first.max(self.start) => {}
+                Some(bounds) => {
+                    // The empty segment that replaces a missing one must not pass for that after another crash.
+                    self.shared.set_list_bounds(&self.partition, Some(ListBounds { has_list: true, ..bounds }))?;
+                    self.restore_first_segment(bounds.first, input, &mut listing.bases)?;
+                    expected.is_complete = true;
+                }
                 None => self.read_legacy_files(input, listing, &mut expected.listed)?,
             }
             return Ok(expected);

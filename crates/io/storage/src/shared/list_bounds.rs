@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Shared {
-    /// `None` if the log is not known to have had a segment list.
+    /// `None` if the log was begun by a program without segment lists, or had to give up its list.
     pub(crate) fn list_bounds(&self, partition: &TopicPartition) -> Option<ListBounds> {
         self.books.lock().manifest.list_bounds.get(partition).copied()
     }
@@ -39,11 +39,12 @@ impl Shared {
         }
         *size += line.len() as u64;
         books.manifest.set_list_bounds(partition, bounds);
-        if before.is_none() {
+        books.obsolete += usize::from(before.is_some());
+        // The first list adds nothing that a deletion depends on, unless it begins later.
+        if before.is_none_or(|before| !before.has_list && bounds.is_some_and(|it| it.first == before.first)) {
             books.is_manifest_sync_due = true;
             return Ok(());
         }
-        books.obsolete += 1;
         drop(books);
         self.sync_manifest().inspect_err(|error| _ = self.fail(error))
     }

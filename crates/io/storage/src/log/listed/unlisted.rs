@@ -9,6 +9,8 @@ use protocol::types::Offset;
 use crate::{
     disk::DiskError,
     log::{Log, OpenInput, OpenWarning},
+    log_dir::is_metadata,
+    manifest::ListBounds,
     names::Kind,
     scan::{
         Flaw,
@@ -18,6 +20,15 @@ use crate::{
 };
 
 impl Log {
+    /// Records where a new log begins. It may roll and crash before a sync has saved its list.
+    pub(in crate::log) fn note_first_segment(&self, base: Offset) -> Result<(), DiskError> {
+        let is_listed = self.has_final_name() && !is_metadata(&self.partition);
+        if is_listed && self.shared.list_bounds(&self.partition).is_none() {
+            self.shared.set_list_bounds(&self.partition, Some(ListBounds::unlisted(base)))?;
+        }
+        Ok(())
+    }
+
     /// Creates an empty segment at `first` if the oldest ones are missing. The gap after it then becomes a hole.
     pub(super) fn restore_first_segment(
         &mut self,

@@ -39,6 +39,27 @@ fn retire_below(log: &mut Log, start: Offset) -> RetiredSegments {
 }
 
 #[test]
+fn a_log_that_was_never_synced_notices_that_its_first_segment_is_deleted() {
+    for (start, is_deleted) in [(0, false), (0, true), (7, false), (7, true)] {
+        let (mut node, start) = (Node::new(&FaultDisk::new(1)), Offset(start));
+        let mut log = node.open(small());
+        log.truncate_fully(start, NOW).unwrap();
+        while log.segment_bases().len() < 3 {
+            append(&mut log, &batch(1)).unwrap();
+        }
+        let (second, end) = (log.segment_bases().nth(1).unwrap(), log.end());
+        drop(log);
+        if is_deleted {
+            delete_segment(&node, start);
+        }
+        drop(open_replicated(&mut node, small()));
+        let log = open_replicated(&mut node, small());
+        assert_eq!((log.start(), log.end()), (start, end));
+        assert_eq!(holes(&log), Vec::from_iter(is_deleted.then_some((start, second))));
+    }
+}
+
+#[test]
 fn segments_that_are_deleted_with_the_list_are_holes() {
     for is_compacted in [false, true] {
         let disk = FaultDisk::new(1);
