@@ -212,7 +212,7 @@ impl GroupWriter {
         let touched = self.sources.iter().map(|source| source.touched).max().unwrap_or(first.touched);
         let file = self.shared.disk.open(&suffixed(&Kind::Log.path(&self.dir, base), CLEANED), Open::Empty)?;
         let mut segment = Segment::found(base, touched);
-        segment.may_have_gaps = self.gaps;
+        (segment.may_have_gaps, segment.aborted) = (self.gaps, Aborted::Held(Vec::new()));
         self.made.push(CleanedSegment { segment, file, kinds: Vec::new() });
         Ok(())
     }
