@@ -44,11 +44,11 @@ pub use compaction::{CleanError, CleanJob, CleanLimits, Cleanable, Cleaned};
 pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
-    AbortEvidence, AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog,
-    Installed, ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenWarning, OutdatedLog, ReadError,
-    Reindex, Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync,
-    StoppedLog, Switch, SwitchError, SyncJob, SyncScope, TRUNCATION_REMNANT_BYTES, TimestampOffset, TransactionScan,
-    TruncateError, WalkError, walk,
+    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog, Installed,
+    ListUpdate, Log, LogRead, LostEnd, NextRepair, Obstacle, OpenError, OpenTransaction, OpenWarning, OutdatedLog,
+    ReadError, Reindex, Repair, RetentionReason, RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo,
+    SmallSync, StoppedLog, Switch, SwitchError, SyncJob, SyncScope, TRUNCATION_REMNANT_BYTES, TimestampOffset,
+    TransactionReport, TransactionScan, TruncateError, UncommittedTransaction, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

@@ -96,7 +96,7 @@ pub use outdated::OutdatedLog;
 pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
 pub use reindex::Reindex;
-pub use repair::{AbortEvidence, NextRepair, Repair};
+pub use repair::{NextRepair, OpenTransaction, Repair, TransactionReport, UncommittedTransaction};
 pub use retention::{DeletedDir, RetentionReason};
 pub use retired::RetiredSegments;
 pub use scrub::{Scrub, ScrubCursor};

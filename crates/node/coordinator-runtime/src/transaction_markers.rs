@@ -157,7 +157,7 @@ fn leader_of(image: &Image, topic: &str, partition: i32) -> Leader {
 /// A request for the producers that write to a partition.
 fn producers_of((topic, partition): &Place) -> DescribeProducersRequest<'static> {
     let topic = TopicRequest { name: topic.to_string().into(), partition_indexes: vec![*partition] };
-    DescribeProducersRequest { topics: vec![topic] }
+    DescribeProducersRequest { topics: vec![topic], ..DescribeProducersRequest::default() }
 }
 
 /// The open transactions in the response to [`producers_of`].

@@ -21,6 +21,7 @@ use storage::{Damage, Flaw};
 
 use super::{ReplicaManager, partition::Partition};
 
+mod inquiry;
 pub(crate) mod lost_ends;
 mod relapses;
 pub(crate) mod scrubber;

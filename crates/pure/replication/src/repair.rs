@@ -91,8 +91,6 @@ pub struct Wanted {
     pub log_start: Offset,
     /// `None` if the log has no offset gaps.
     pub compaction: Option<Compaction>,
-    /// Whether the topic is compacted. Its gaps may also come from a discard or an earlier policy.
-    pub is_compacted: bool,
     /// The start of the first hole, if no transaction is open there.
     pub outside_transactions: Option<Offset>,
     /// The base offsets and CRCs of those lost batches whose headers are left.
@@ -335,12 +333,8 @@ impl Search {
             if trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete) {
                 self.note_incompatible(source);
             }
-            match gap.filter(|_| has_epoch && trust == Trust::Gaps) {
-                Some(gap) if self.may_hide_marker(&hole, &gap, assumed) => self.note_incompatible(source),
-                Some(offsets) => {
-                    join(&mut pieces, Piece { offsets, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
-                }
-                None => {}
+            if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
+                join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
             }
             if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
                 join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
@@ -360,16 +354,6 @@ impl Search {
             self.cursor = ends.unwrap_or(hole.end);
         }
         pieces
-    }
-
-    /// Whether the `gap` of a source may be a discard without a marker that this log needs. The source has written none
-    /// for a transaction whose records it had compacted away.
-    fn may_hide_marker(&self, hole: &OffsetRange, gap: &OffsetRange, source: Compaction) -> bool {
-        // A discard in the compacted part also counts as a purge, which only a salvage ignores.
-        let may_be_discard = self.salvages(hole) || gap.end > source.cleaned;
-        let is_behind = self.wanted.compaction.is_some_and(|own| own.cleaned < source.cleaned);
-        let may_be_open = self.wanted.is_compacted && self.outside_transactions != Some(hole.start);
-        self.mode == Mode::Merge && may_be_discard && is_behind && may_be_open
     }
 
     fn note_incompatible(&mut self, source: Source) {
@@ -395,17 +379,22 @@ impl Search {
 
     fn trust(&self, hole: &OffsetRange, source: Option<Compaction>) -> Trust {
         let Some(own) = self.wanted.compaction else { return Trust::Contiguous };
-        if self.mode == Mode::Replace || self.salvages(hole) {
+        if self.mode == Mode::Replace {
             return Trust::Gaps;
         }
-        // The source may have a record in the hole, whose tombstone this log has purged.
+        // The source may have purged a tombstone in the hole, whose record this log has. If it was a commit marker, the
+        // records that superseded its transaction may be beyond the hole.
+        let is_outside_transactions = self.outside_transactions == Some(hole.start);
+        let limit = if is_outside_transactions { hole.end } else { Offset(i64::MAX) };
+        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged.min(limit);
+        if self.salvages(hole) {
+            // A discard gives up tombstones, but has to replace markers.
+            return if is_outside_transactions || source.is_none_or(is_safe) { Trust::Gaps } else { Trust::Contiguous };
+        }
+        // Or it has a record in the hole, whose tombstone this log has purged.
         if own.purged > hole.start && source.is_none_or(|source| source.cleaned < own.purged) {
             return Trust::Nothing;
         }
-        // Or it has purged a tombstone in the hole, and this log has the record. If it was a commit marker, the records
-        // that superseded its transaction may be beyond the hole.
-        let limit = if self.outside_transactions == Some(hole.start) { hole.end } else { Offset(i64::MAX) };
-        let is_safe = |source: Compaction| source.purged <= hole.start || own.cleaned >= source.purged.min(limit);
         if source.is_some_and(is_safe) { Trust::Gaps } else { Trust::Complete }
     }
 

@@ -222,7 +222,10 @@ impl Admin {
         }
         let mut open = Vec::new();
         for (leader, topics) in by_leader {
-            let answer = self.cluster.call(Node::Broker(leader), &DescribeProducersRequest { topics }).await?;
+            let answer = self
+                .cluster
+                .call(Node::Broker(leader), &DescribeProducersRequest { topics, ..DescribeProducersRequest::default() })
+                .await?;
             let response = answer.read::<DescribeProducersRequest<'_>>().map_err(ClusterError::from)?;
             for topic in &response.topics {
                 for partition in &topic.partitions {

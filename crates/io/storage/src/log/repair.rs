@@ -23,7 +23,7 @@ use std::{
 
 use protocol::{
     records::next_stored,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
 };
 
@@ -31,7 +31,7 @@ use super::{AppendError, Installed, Log};
 use crate::{
     checkpoint::Checkpoint,
     compaction::{CleanError, CleanedGroup, Source, Target},
-    disk::{DiskFile, FileRange, Open},
+    disk::{DiskError, DiskFile, FileRange, Open},
     epochs::EpochCheck,
     names::Kind,
     scan::{Flaw, chain::Hole},
@@ -43,8 +43,9 @@ mod evidence;
 mod giving_up;
 mod markers;
 mod merge;
+mod reports;
 
-pub use markers::AbortEvidence;
+pub use reports::{OpenTransaction, TransactionReport, UncommittedTransaction};
 
 /// What [`Log::next_repair`] returns.
 #[derive(Debug)]
@@ -78,11 +79,14 @@ pub struct Repair {
     discards: Vec<OffsetRange>,
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
-    evidence: Vec<AbortEvidence>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
     ambiguous: Vec<(ProducerId, Offset)>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
+    /// The producers and offsets of the added transaction markers.
+    markers: SortedSet<(ProducerId, Offset)>,
+    /// See [`Log::contradicts_state`].
+    contradicts_state: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
     new_epochs: SortedMap<LeaderEpoch, Offset>,
     /// The largest timestamp that the segment had, if that is known.
@@ -91,9 +95,6 @@ pub struct Repair {
     cleaned: Offset,
     /// How far it is purged afterward.
     purged: Offset,
-    /// The end of the gaps in the compacted part. They may have had markers of transactions that only other replicas
-    /// still have, so they count as purged.
-    dropped_markers_to: Offset,
     /// The base offset of the active segment, which a replacement cannot go beyond.
     sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
@@ -141,11 +142,6 @@ impl Repair {
     #[must_use]
     pub fn outside_transactions(&self) -> Option<Offset> {
         self.outside_transactions
-    }
-
-    #[must_use]
-    pub fn is_compacted(&self) -> bool {
-        self.target.config.compact
     }
 
     /// Whether the log may have offset gaps.
@@ -213,6 +209,9 @@ impl Repair {
         while let Ok(Some((batch, behind))) = next_stored(rest) {
             let header = batch.header();
             self.may_have_aborted |= header.attributes.is_transactional() && header.next_offset() > cleaned;
+            if header.attributes.is_control() && header.record_count > 0 {
+                self.markers.insert((header.producer_id, header.base_offset));
+            }
             let epoch = header.partition_leader_epoch;
             if self.epochs.recorded(header.base_offset) != Some(epoch) {
                 let first = self.new_epochs.entry(epoch).or_insert(header.base_offset);
@@ -269,6 +268,10 @@ impl Repair {
         // Coordinators cannot work without their logs, which are small.
         let has_space = self.target.config.headroom || self.target.shared.space.has_spare(needed);
         if has_space { Ok(()) } else { Err(CleanError::DiskFull) }
+    }
+
+    fn piece_at(&self, offset: Offset) -> Option<&Piece> {
+        self.pieces.range(..=offset).next_back().map(|(_, piece)| piece).filter(|piece| offset < piece.end)
     }
 
     fn spool_path(&self) -> PathBuf {
@@ -390,15 +393,15 @@ impl Log {
             source: 0,
             discards: Vec::new(),
             given_up: Vec::new(),
-            evidence: Vec::new(),
             presumed_aborted: Vec::new(),
             ambiguous: Vec::new(),
             may_have_aborted: false,
+            markers: SortedSet::new(),
+            contradicts_state: false,
             new_epochs: SortedMap::new(),
             largest: None,
             cleaned: Offset(i64::MAX),
             purged: self.purged,
-            dropped_markers_to: Offset::ZERO,
             sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),
@@ -431,6 +434,7 @@ impl Log {
         if repair.local.is_some() {
             repair.aborted = self.known_aborted(at).map_err(|error| self.shared.to_append_error(&error))?;
         }
+        repair.contradicts_state = self.contradicts_state(repair).unwrap_or(true);
         // The new batches may be less compacted. Their old values must not outlive the tombstones.
         self.cleaning.source_cleaned = self.cleaning.source_cleaned.min(repair.cleaned);
         if self.config.compact {
@@ -441,10 +445,37 @@ impl Log {
         Ok(true)
     }
 
+    /// Whether `repair` ends a transaction elsewhere than an index or the producer state has it, as after a discard.
+    /// Consumers would then confuse it with the producer's next one.
+    fn contradicts_state(&self, repair: &Repair) -> Result<bool, DiskError> {
+        let lacks_marker = |entry: &AbortedTxn| {
+            let is_filled = repair.piece_at(entry.last_offset).is_some();
+            is_filled && !repair.markers.contains(&(entry.producer_id, entry.last_offset))
+        };
+        if repair.aborted.iter().flatten().any(lacks_marker) {
+            return Ok(true);
+        }
+        let Some(first_marker) = repair.markers.iter().map(|(_, offset)| *offset).min() else { return Ok(false) };
+        let end = repair.offsets().end;
+        let (beyond, _) = self.collect_aborted(end, end)?;
+        let aborted = repair.aborted.iter().flatten().chain(&beyond);
+        let mut spans: Vec<_> = aborted.map(|it| (it.producer_id, it.first_offset..it.last_offset)).collect();
+        let snapshots = [self.producers_after(first_marker.plus(1))?, self.producers_after(end)?];
+        let snapshots = snapshots.iter().flatten().map(|(at, producers)| (*at, producers));
+        for (at, producers) in snapshots.chain([(self.end, &self.producers)]) {
+            spans.extend(producers.open_transactions().map(|(start, id)| (id, start..at)));
+        }
+        let has_marker =
+            |id, span: &OffsetRange| repair.markers.range((id, span.start)..(id, span.end)).next().is_some();
+        Ok(spans.iter().any(|(id, span)| !span.is_empty() && has_marker(*id, span)))
+    }
+
     /// Like [`Log::install`], for what [`Repair::write`] returned.
     pub fn install_repair(&mut self, repair: &Repair, group: CleanedGroup) -> Installed {
         let offsets = repair.offsets();
-        if repair.may_have_aborted && self.was_compacted() {
+        if repair.contradicts_state {
+            self.stale.add(offsets.start..Offset(i64::MAX));
+        } else if repair.may_have_aborted && self.was_compacted() {
             // The source may still have aborted records that this log has compacted away.
             self.stale.add(offsets.start..self.end);
         } else if repair.aborted.is_none() {

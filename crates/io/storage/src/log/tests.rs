@@ -17,6 +17,7 @@ use crate::{
 mod anchors;
 mod backups;
 mod compaction;
+mod discards;
 mod files;
 mod indexes;
 mod legacy;

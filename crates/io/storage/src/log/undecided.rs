@@ -4,12 +4,16 @@
 //! with the first batch of the oldest transaction that is open where the damaged records begin.
 
 use protocol::{
+    records::BatchHeader,
     sorted::SortedMap,
     types::{Offset, OffsetRange, ProducerId},
 };
 
 use super::{Damage, DiskError, Log};
 use crate::scan::chain::{Expected, Link};
+
+/// The first offset of each producer's open transaction.
+pub(super) type OpenTransactions = SortedMap<ProducerId, Offset>;
 
 impl Log {
     /// Where the records begin whose commit is unknown because of the first damage in `offsets`, and that damage.
@@ -46,7 +50,7 @@ impl Log {
 
     /// The starts of the transactions that are open at `offset` in the segment `last`, as far as the batches behind
     /// earlier damage show.
-    pub(super) fn find_open(&self, last: usize, offset: Offset) -> Result<SortedMap<ProducerId, Offset>, DiskError> {
+    pub(super) fn find_open(&self, last: usize, offset: Offset) -> Result<OpenTransactions, DiskError> {
         let snapshot = self.load_snapshot(&self.list_snapshots()?, offset, &mut Vec::new())?;
         let (mut from, producers) = snapshot.unwrap_or_default();
         let mut open: SortedMap<_, _> = producers.open_transactions().map(|(start, id)| (id, start)).collect();
@@ -55,30 +59,50 @@ impl Log {
             from = behind;
             open.clear();
         }
-        for segment in self.segments[..=last].iter().filter(|segment| segment.next_offset > from) {
-            let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
+        self.walk_headers(from..offset, |header| match header {
+            Some(header) => track_open(&mut open, header),
+            None => open.clear(),
+        })?;
+        Ok(open)
+    }
+
+    /// Calls `each` for the intact batches that begin at `offsets`.
+    pub(super) fn each_header(
+        &self,
+        offsets: OffsetRange,
+        mut each: impl FnMut(&BatchHeader),
+    ) -> Result<(), DiskError> {
+        self.walk_headers(offsets, |header| header.into_iter().for_each(&mut each))
+    }
+
+    /// The same, and with `None` for each new hole, which it records.
+    fn walk_headers(&self, offsets: OffsetRange, mut each: impl FnMut(Option<&BatchHeader>)) -> Result<(), DiskError> {
+        for segment in self.segments.iter().filter(|it| it.next_offset > offsets.start && it.base < offsets.end) {
+            let Some(place) = segment.locate(&self.shared, &self.dir, offsets.start)? else { continue };
             let file = segment.file(&self.shared, &self.dir)?;
             let view = segment.view(Expected::HEADERS_ONLY);
             let mut chain = view.chain(&self.shared, &self.dir, &*file, place.into())?;
             loop {
                 match chain.step()? {
-                    Link::Batch(found) if found.header.base_offset >= offset => break,
-                    Link::Batch(found) if found.header.resets_producers() => open.clear(),
-                    Link::Batch(found) if found.header.attributes.is_control() => {
-                        open.remove(&found.header.producer_id);
-                    }
-                    Link::Batch(found) if found.header.attributes.is_transactional() => {
-                        open.entry(found.header.producer_id).or_insert(found.header.base_offset);
-                    }
-                    Link::Batch(_) => {}
-                    Link::Hole(hole) if hole.offsets.end <= offset => {
+                    Link::Batch(found) if found.header.base_offset < offsets.end => each(Some(&found.header)),
+                    Link::Hole(hole) if hole.offsets.end <= offsets.end => {
                         segment.add_hole(&self.shared, &self.dir, hole);
-                        open.clear();
+                        each(None);
                     }
-                    Link::Hole(_) | Link::End | Link::Torn { .. } => break,
+                    Link::Batch(_) | Link::Hole(_) | Link::End | Link::Torn { .. } => break,
                 }
             }
         }
-        Ok(open)
+        Ok(())
+    }
+}
+
+pub(super) fn track_open(open: &mut OpenTransactions, header: &BatchHeader) {
+    if header.resets_producers() {
+        open.clear();
+    } else if header.attributes.is_control() {
+        open.remove(&header.producer_id);
+    } else if header.attributes.is_transactional() {
+        open.entry(header.producer_id).or_insert(header.base_offset);
     }
 }

@@ -23,6 +23,7 @@ use crate::{
     requests::{
         START, bytes, fetch_partition, fetch_request, led_by_each, only_fetched, only_produced, produce_request,
     },
+    restores::UNVERIFIED,
 };
 
 mod repairs;
@@ -113,6 +114,7 @@ fn replicated_with(configs: &[(&'static str, &'static str)]) -> Cluster {
         ("log.cleaner.backoff.ms", "100"),
         ("leader.imbalance.check.interval.seconds", "1"),
         ("log.retention.check.interval.ms", "1000"),
+        UNVERIFIED[0],
     ];
     let mut cluster = Cluster::new(3, &settings);
     cluster.until("a cluster of three", is_agreed);
@@ -126,6 +128,13 @@ fn replicated_with(configs: &[(&'static str, &'static str)]) -> Cluster {
     cluster.ask(controller, 7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
     cluster.pass(1000);
     cluster
+}
+
+fn set_broker_config(cluster: &mut Cluster, at: usize, name: &'static str, value: &'static str) {
+    let resources = vec![change(BROKER, ["1", "2", "3"][at], &[(name, SET, Some(value))])];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    assert_eq!(cluster.ask(at, 1, &request).responses[0].error_code, ErrorCode::NONE);
+    cluster.pass(1000);
 }
 
 fn write(cluster: &mut Cluster, at: usize, key: &str, value: Option<&str>) {
@@ -163,14 +172,9 @@ fn a_tombstone_stays_until_every_replica_has_it() {
 #[test]
 fn a_tombstone_stays_until_every_replica_has_removed_the_value() {
     // A new replica could copy the value from the one that is behind, and the rest of the log from the next leader.
-    for (behind, id) in [(0, "1"), (2, "3")] {
+    for behind in [0, 2] {
         let mut cluster = replicated("100");
-        let set_backoff = |cluster: &mut Cluster, ms| {
-            let resources = vec![change(BROKER, id, &[("log.cleaner.backoff.ms", SET, Some(ms))])];
-            let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-            assert_eq!(cluster.ask(behind, 1, &request).responses[0].error_code, ErrorCode::NONE);
-            cluster.pass(1000);
-        };
+        let set_backoff = |cluster: &mut Cluster, ms| set_broker_config(cluster, behind, "log.cleaner.backoff.ms", ms);
         set_backoff(&mut cluster, "86400000");
         write(&mut cluster, 0, "a", Some("1"));
         write(&mut cluster, 0, "a", None);

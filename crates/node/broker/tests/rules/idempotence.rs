@@ -151,7 +151,8 @@ fn producers_are_described_with_what_they_wrote_last() {
     let node = with_topic();
     assert_eq!(send(&node, 3, 0, 5).0, ErrorCode::NONE);
     let topic = TopicRequest { name: "t".into(), partition_indexes: vec![0, 1] };
-    let response = node.ask(0, &DescribeProducersRequest { topics: vec![topic] });
+    let response =
+        node.ask(0, &DescribeProducersRequest { topics: vec![topic], ..DescribeProducersRequest::default() });
     let partitions = &response.topics[0].partitions;
     let producer = &partitions[0].active_producers[0];
     assert_eq!((producer.producer_id, producer.producer_epoch, producer.last_sequence), (ProducerId(1), 3, 4));
@@ -167,7 +168,8 @@ fn a_silent_producer_is_forgotten() {
     assert_eq!(send(&node, 0, 9, 1).0, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     let topic = TopicRequest { name: "t".into(), partition_indexes: vec![0] };
     let described = |node: &TestNode| {
-        let response = node.ask(0, &DescribeProducersRequest { topics: vec![topic.clone()] });
+        let response = node
+            .ask(0, &DescribeProducersRequest { topics: vec![topic.clone()], ..DescribeProducersRequest::default() });
         response.topics[0].partitions[0].active_producers.len()
     };
     assert_eq!(described(&node), 1);

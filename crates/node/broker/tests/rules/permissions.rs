@@ -204,13 +204,20 @@ fn acls_are_created_once_and_only_by_who_may() {
 
 #[test]
 fn repairs_need_cluster_action_and_discards_need_delete() {
-    use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+    use protocol::{
+        messages::{
+            delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+            describe_producers::{DescribeProducersRequest, TopicRequest},
+        },
+        types::Offset,
+    };
     const DELETE: i8 = 6;
     let mut node = node();
     let fetch = crate::requests::fetch_request(&[("orders", &[crate::requests::fetch_partition(0, 0)])]);
     let fetch = protocol::messages::fetch::FetchRequest { is_repair: true, ..fetch };
-    let partitions =
-        vec![DeleteRecordsPartition::discard(0, protocol::types::Offset(0)..protocol::types::Offset(1), false)];
+    let topics = vec![TopicRequest { name: "orders".into(), partition_indexes: vec![0] }];
+    let inquiry = DescribeProducersRequest { topics, discard_start: Offset(0), discard_end: Offset(1) };
+    let partitions = vec![DeleteRecordsPartition::discard(0, Offset(0)..Offset(1), false)];
     let discard =
         DeleteRecordsRequest { topics: vec![DeleteRecordsTopic { name: "orders".into(), partitions }], timeout_ms: 0 };
     allow(&mut node, "reader", READ, "orders");
@@ -219,8 +226,10 @@ fn repairs_need_cluster_action_and_discards_need_delete() {
         node.log_in(user);
         let codes = [
             node.ask(12, &fetch).responses[0].partitions[0].error_code,
+            node.ask(0, &inquiry).topics[0].partitions[0].error_code,
             node.ask(2, &discard).topics[0].partitions[0].error_code,
         ];
-        assert_eq!(codes.map(|code| code != ErrorCode::TOPIC_AUTHORIZATION_FAILED), [may_fetch, may_discard], "{user}");
+        let is_allowed = codes.map(|code| code != ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        assert_eq!(is_allowed, [may_fetch, may_fetch, may_discard], "{user}");
     }
 }

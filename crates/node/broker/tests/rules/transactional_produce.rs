@@ -360,7 +360,7 @@ fn an_open_transaction_shows_among_the_producers_of_its_partition() {
     let node = coordinated(&[]);
     let described = |node: &TestNode| {
         let topics = vec![TopicRequest { name: "t".into(), partition_indexes: vec![0] }];
-        let mut response = node.ask(0, &DescribeProducersRequest { topics });
+        let mut response = node.ask(0, &DescribeProducersRequest { topics, ..DescribeProducersRequest::default() });
         let producer = response.topics.remove(0).partitions.remove(0).active_producers.remove(0);
         (producer.producer_epoch, producer.current_txn_start_offset.0, producer.coordinator_epoch)
     };

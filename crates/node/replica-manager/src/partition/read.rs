@@ -164,8 +164,6 @@ pub enum ReadError {
     MissingRecords {
         /// Where its next intact records may begin.
         until: Offset,
-        /// The aborted transactions among the missing records, if it knows them.
-        aborted: Option<Vec<AbortedTxn>>,
         /// Whether it has batches there that it cannot verify. The error code tells a repair so.
         has_unverified: bool,
     },
@@ -297,7 +295,7 @@ impl Partition {
         let found = outdated.map_or(Ok(Err(Offset(i64::MAX))), |log| log.read(request.offset, max_bytes));
         match found.map_err(|error| storage::ReadError::ResourceShortage(error.to_string().into()))? {
             Ok(range) => Ok(ReadInfo { range: Some(range), purged_offset: Offset::NONE, is_outdated: true, ..empty }),
-            Err(until) => Err(ReadError::MissingRecords { until, aborted: None, has_unverified: false }),
+            Err(until) => Err(ReadError::MissingRecords { until, has_unverified: false }),
         }
     }
 
@@ -562,7 +560,6 @@ impl OpenPartition {
                     .map_err(|error| storage::ReadError::ResourceShortage(error.to_string().into()))?;
                 return Err(ReadError::MissingRecords {
                     until: if request.offset < start { start } else { Offset(i64::MAX) },
-                    aborted: None,
                     has_unverified: false,
                 });
             }
@@ -575,7 +572,7 @@ impl OpenPartition {
             Ok((ReadInfo { range: None, .. }, _))
                 if request.hole_policy == HolePolicy::Report && request.max_bytes > 0 =>
             {
-                Err(ReadError::MissingRecords { until: Offset(i64::MAX), aborted: None, has_unverified: false })
+                Err(ReadError::MissingRecords { until: Offset(i64::MAX), has_unverified: false })
             }
             found => found,
         }
@@ -599,8 +596,7 @@ impl OpenPartition {
                 // Otherwise the other replica would wait for this one to discard the gap before the hole.
                 let is_ahead = is_unverified && request.offset < hole.offsets.start;
                 let until = if is_ahead { hole.offsets.start } else { hole.offsets.end };
-                let aborted = self.log.aborted_in_hole(&(request.offset..until));
-                Err(ReadError::MissingRecords { until, aborted, has_unverified: is_unverified && !is_ahead })
+                Err(ReadError::MissingRecords { until, has_unverified: is_unverified && !is_ahead })
             }
             (HolePolicy::Wait, _) if !self.repair.is_stuck => {
                 Ok((ReadInfo { readable_end: request.offset, is_repairing: true, ..self.empty_read(request) }, None))

@@ -5,9 +5,11 @@ use protocol::{
     types::{BrokerId, Offset, OffsetRange},
 };
 use replication::repair::Compaction;
-use storage::{CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, compaction::CleanedGroup};
+use storage::{
+    CleanError, Damage, Log, Repair, RetiredSegments, Scrub, ScrubCursor, TransactionReport, compaction::CleanedGroup,
+};
 
-use super::{OpenPartition, Partition, PartitionEffects};
+use super::{OpenPartition, Partition, PartitionEffects, ReadError};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::repairing";
 
@@ -141,8 +143,21 @@ impl Partition {
         })
     }
 
-    pub(crate) fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
-        self.lock_log().log.give_up(repair, offsets)
+    pub(crate) fn give_up(
+        &self,
+        repair: &mut Repair,
+        offsets: OffsetRange,
+        reports: &[TransactionReport],
+    ) -> Result<(), CleanError> {
+        self.lock_log().log.give_up(repair, offsets, reports)
+    }
+
+    /// See [`Log::transaction_report`].
+    ///
+    /// # Errors
+    /// The log is offline, or cannot be read now.
+    pub fn transaction_report(&self, offsets: &OffsetRange) -> Result<TransactionReport, ReadError> {
+        Ok(self.lock_log().log.transaction_report(offsets)?)
     }
 
     /// Replaces segments by repaired ones, and returns the segments to remove. `None` if the log has changed or failed.

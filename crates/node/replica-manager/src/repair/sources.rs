@@ -9,7 +9,7 @@ use protocol::{
 };
 use replication::repair::{Compaction, Epochs, Response, Source};
 use server_common::{Destination, PendingResponse, Purpose};
-use storage::{AbortEvidence, epochs::EpochCheck, txn_index::AbortedTxn};
+use storage::epochs::EpochCheck;
 
 use super::Context;
 use crate::{ReplicaManager, partition::Partition, remote_log::RepairRead};
@@ -17,7 +17,7 @@ use crate::{ReplicaManager, partition::Partition, remote_log::RepairRead};
 /// The size of one response, unless its first batch is larger.
 const FETCH_BYTES: u32 = 1 << 20;
 
-const REPLICA_TIMEOUT_MS: u64 = 5_000;
+pub(super) const REPLICA_TIMEOUT_MS: u64 = 5_000;
 const STORE_TIMEOUT_MS: u64 = 60_000;
 const STORE_POLL_MS: u64 = 5;
 
@@ -122,12 +122,11 @@ impl Request {
         Self::Replica(id, cx.outbox.send(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
     }
 
-    /// Passes the response to `take` once it has arrived. Adds to `evidence` if the source has the same hole.
+    /// Passes the response to `take` once it has arrived.
     pub(super) fn poll<T>(
         &mut self,
         cx: &Context<'_>,
         partition: &Partition,
-        evidence: &mut Vec<AbortEvidence>,
         take: impl FnOnce(Response<'_>) -> T,
     ) -> Polled<T> {
         match self {
@@ -159,11 +158,7 @@ impl Request {
                                 Response::Unavailable
                             }))
                         }
-                        Asked::LogStart { .. } => Polled::Ready(take(interpret(data))),
-                        Asked::Records { offset, .. } => {
-                            evidence.extend(abort_evidence(offset, data));
-                            Polled::Ready(take(interpret(data)))
-                        }
+                        Asked::LogStart { .. } | Asked::Records { .. } => Polled::Ready(take(interpret(data))),
                     },
                     None => Polled::Failed(*id, format!("it returned {}", response.error_code)),
                 }
@@ -180,17 +175,6 @@ impl Request {
             }
         }
     }
-}
-
-fn abort_evidence(offset: Offset, data: &PartitionData<'_>) -> Option<AbortEvidence> {
-    let listed = data.aborted_transactions.as_ref().filter(|_| data.hole_end > offset)?;
-    let aborted = listed.iter().map(|entry| AbortedTxn {
-        producer_id: entry.producer_id,
-        first_offset: entry.first_offset,
-        last_offset: entry.marker_offset,
-        last_stable_offset: Offset::NONE,
-    });
-    Some(AbortEvidence { offsets: offset..data.hole_end, aborted: aborted.collect() })
 }
 
 fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {

@@ -17,6 +17,7 @@ use storage::{AppendError, Checkpoint, CleanError, DiskError, Log, NextRepair, R
 
 use super::{
     Context, Discards, Work, coalesce,
+    inquiry::Inquiry,
     relapses::RELAPSES_MAX,
     sources::{LogEpochs, Polled, Request, Sources},
 };
@@ -91,6 +92,8 @@ struct Attempt {
     repair: Box<Repair>,
     search: Search,
     request: Option<Request>,
+    /// About the next offsets to discard, once the search is over.
+    inquiry: Option<Inquiry>,
     /// Set while the compacted part of the log is being replaced, because the segment alone could not be repaired.
     replacing: Option<Replacing>,
 }
@@ -293,13 +296,12 @@ impl Task {
             holes,
             log_start: repair.log_start(),
             compaction,
-            is_compacted: repair.is_compacted(),
             outside_transactions,
             lost_batches,
             discards: discards.to_vec(),
         };
         let mode = if replacing.is_some() { Mode::Replace } else { Mode::Merge };
-        Ok(Attempt { repair, search: Search::new(wanted, mode, sources), request: None, replacing })
+        Ok(Attempt { repair, search: Search::new(wanted, mode, sources), request: None, inquiry: None, replacing })
     }
 
     /// Sends the next request, or takes its response. Returns whether the search is over.
@@ -317,13 +319,12 @@ impl Task {
                 repair.add(piece.offsets, &bytes[piece.bytes], (piece.source.cleaned, piece.source.purged))
             })
         };
-        let mut evidence = Vec::new();
         let polled = match source {
             Source::Replica { id, .. } if round.failed.contains(&id) => Polled::Ready(take(Response::Unavailable)),
             _ => {
                 let request =
                     request.get_or_insert_with(|| Request::send(cx, &self.partition, source, offset, last_missing));
-                request.poll(cx, &self.partition, &mut evidence, &mut take)
+                request.poll(cx, &self.partition, &mut take)
             }
         };
         let taken = match polled {
@@ -344,10 +345,6 @@ impl Task {
         if search.next_request().is_none_or(|(next, _)| next != source) {
             repair.next_source();
         }
-        // A replica that is out of sync may have other transactions at these offsets.
-        if matches!(source, Source::Replica { is_in_sync: true, .. }) {
-            repair.add_evidence(evidence);
-        }
         taken.map(|()| false).map_err(|error| self.pause_after(error))
     }
 
@@ -363,20 +360,53 @@ impl Task {
         }
     }
 
+    /// Gives up the lost offsets that an operator has discarded, in order.
+    fn discard(&self, round: &mut Round, cx: &Context<'_>) -> Result<(), Pause> {
+        let Attempt { repair, search, inquiry, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
+        let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
+        if !is_lost || search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
+            return Ok(());
+        }
+        let partition = &self.partition;
+        while let Some(lost) = repair.remaining().first()
+            && let Some(offsets) = round
+                .discards
+                .offsets
+                .iter()
+                .map(|it| intersection(it, lost))
+                .filter(|it| !it.is_empty())
+                .min_by_key(|it| it.start)
+            && partition.with_log(|log| Ok(log.can_give_up(repair, &offsets)))?
+        {
+            let mut asked = (inquiry.take().filter(|asked| asked.offsets == offsets))
+                .unwrap_or_else(|| Inquiry::send(cx, partition, &self.sources.reachable, offsets.clone()));
+            if let Some(at) = asked.poll(cx) {
+                *inquiry = Some(asked);
+                return Err(Pause::Until(at));
+            }
+            if let Some((broker, reason)) = asked.failed.first() {
+                tracing::warn!(
+                    target: LOG_TARGET, ?partition, %broker, reason,
+                    "cannot fetch the transactions for a discard"
+                );
+                round.brokers.insert(*broker);
+                break;
+            }
+            partition.give_up(repair, offsets, &asked.reports).map_err(|error| self.pause_after(error))?;
+        }
+        Ok(())
+    }
+
     /// Installs what a search has found, or moves on.
     fn conclude(&self, round: &mut Round, cx: &mut Context<'_>) -> Result<(), Pause> {
-        let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
-        repair.accept_own_gaps().map_err(|error| self.pause_after(error))?;
-        let missing = repair.remaining();
-        let is_lost = replacing.is_none() && search.unavailable().is_empty() && self.sources.fenced.is_empty();
-        if is_lost && !search.awaits_other_discard(cx.replicas.metadata_cache.broker_id(), repair.has_unverified()) {
-            for discard in &round.discards.offsets {
-                let lost = repair.remaining().into_iter().map(|lost| intersection(&lost, discard));
-                for offsets in lost.filter(|offsets| !offsets.is_empty()) {
-                    self.partition.give_up(repair, offsets).map_err(|error| self.pause_after(error))?;
-                }
-            }
+        let Attempt { repair, .. } = round.attempt.as_mut().expect("there is an attempt");
+        if repair.given_up().is_empty() {
+            repair.accept_own_gaps().map_err(|error| self.pause_after(error))?;
         }
+        self.discard(round, cx)?;
+        let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
+        let mut missing = [&repair.remaining(), repair.given_up()].concat();
+        missing.sort_by_key(|offsets| offsets.start);
         // Salvaged records may be outdated, so they only go in as a part of a complete discard.
         let is_discarded =
             |lost: &OffsetRange| round.discards.offsets.iter().any(|it| !intersection(it, lost).is_empty());

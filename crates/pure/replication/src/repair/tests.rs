@@ -167,23 +167,22 @@ fn an_incompatible_source_is_only_used_for_the_holes_that_are_being_discarded() 
 }
 
 #[test]
-fn a_discard_of_a_more_compacted_source_is_not_copied_into_an_open_transaction() {
-    let at = |cleaned| Some(Compaction { cleaned: Offset(cleaned), purged: Offset::ZERO });
-    // How far this log and the source are compacted, whether a discard is pending, and whether the gap is copied.
-    let cases = [(0, 12, true, false), (0, 2, false, false), (0, 12, false, true), (2, 2, true, true)];
-    for ((own, source, is_discarded, is_copied), is_open) in cases.into_iter().flat_map(|it| [(it, true), (it, false)])
+fn a_discard_does_not_copy_a_gap_that_may_have_had_the_marker_of_an_open_transaction() {
+    let at = |cleaned, purged| Some(Compaction { cleaned: Offset(cleaned), purged: Offset(purged) });
+    // How far this log is compacted and the source is purged, whether a transaction is open, and the result.
+    for (cleaned, purged, is_open, is_copied) in
+        [(0, 6, true, false), (0, 6, false, true), (6, 6, true, true), (0, 4, true, true)]
     {
         let holes = Vec::from([Offset(4)..Offset(6)]);
         let wanted = Wanted {
-            discards: if is_discarded { holes.clone() } else { Vec::new() },
+            discards: holes.clone(),
             holes,
-            compaction: at(own),
-            is_compacted: true,
+            compaction: at(cleaned, 0),
             outside_transactions: (!is_open).then_some(Offset(4)),
             ..Wanted::default()
         };
-        let (search, _) = run_for(wanted, &[with(2, Stored::Absent)], Mode::Merge, at(source));
-        assert_eq!(search.missing().is_empty(), is_copied || !is_open, "{own}, {source}, {is_discarded}, {is_open}");
+        let (search, _) = run_for(wanted, &[with(2, Stored::Absent)], Mode::Merge, at(12, purged));
+        assert_eq!(search.missing().is_empty(), is_copied, "{cleaned}, {purged}, {is_open}");
     }
 }
 

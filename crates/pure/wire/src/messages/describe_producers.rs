@@ -4,7 +4,7 @@
 
 use crate::{
     ErrorCode, Message,
-    types::{Offset, ProducerId, Str, Timestamp},
+    types::{Offset, ProducerEpoch, ProducerId, Str, Timestamp},
 };
 
 /// DescribeProducers (key 61): the producers that a partition remembers.
@@ -13,6 +13,13 @@ use crate::{
 pub struct DescribeProducersRequest<'a> {
     /// The topics.
     pub topics: Vec<TopicRequest<'a>>,
+    /// Milena's own: the first offset that the sending broker is about to discard; -1 if not given. The response then
+    /// has the transactions at those offsets instead of the producers.
+    #[field(tag = 20000, default = Offset(-1))]
+    pub discard_start: Offset,
+    /// Milena's own: the offset after the last one; -1 if not given.
+    #[field(tag = 20001, default = Offset(-1))]
+    pub discard_end: Offset,
 }
 
 /// The partitions of one topic.
@@ -66,6 +73,43 @@ pub struct PartitionResponse<'a> {
     pub error_message: Option<Str<'a>>,
     /// The producers the partition remembers.
     pub active_producers: Vec<ProducerState>,
+    /// Milena's own: the transactions with a batch before `discard_start`, and no marker between.
+    #[field(tag = 20000)]
+    pub open_transactions: Vec<OpenTransaction>,
+    /// Milena's own: the aborted and the ongoing transactions that overlap with the discarded offsets.
+    #[field(tag = 20001)]
+    pub uncommitted_transactions: Vec<UncommittedTransaction>,
+    /// Milena's own: whether `uncommitted_transactions` is complete.
+    #[field(tag = 20002)]
+    pub knows_outcomes: bool,
+    /// Milena's own: whether compaction may have removed transactions from both lists.
+    #[field(tag = 20003)]
+    pub is_compacted: bool,
+}
+
+/// A transaction that is open where a discard begins.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct OpenTransaction {
+    /// The id of the producer.
+    pub producer_id: ProducerId,
+    /// The epoch of the producer.
+    pub producer_epoch: ProducerEpoch,
+    /// The base offset of its last batch before the discard.
+    pub last_batch_offset: Offset,
+    /// Whether it is committed unless `uncommitted_transactions` has it.
+    pub is_indexed: bool,
+}
+
+/// A transaction that is aborted or ongoing.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct UncommittedTransaction {
+    /// The id of the producer.
+    pub producer_id: ProducerId,
+    /// Where it began.
+    pub first_offset: Offset,
+    /// The offset of its abort marker; -1 if it is ongoing.
+    #[field(default = Offset(-1))]
+    pub abort_offset: Offset,
 }
 
 /// The partitions of one topic.

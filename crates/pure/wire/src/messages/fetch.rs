@@ -186,9 +186,6 @@ pub struct AbortedTransaction {
     pub producer_id: ProducerId,
     /// Where the transaction began.
     pub first_offset: Offset,
-    /// Milena's own, for repairs: the offset of the abort marker; -1 if not given.
-    #[field(versions = "12+", tag = 20000, default = Offset(-1), ignorable)]
-    pub marker_offset: Offset,
 }
 
 /// The records that were read from one partition.
@@ -237,8 +234,7 @@ pub struct PartitionData<'a> {
     /// Milena's own, for repairs: whether the records are from an outdated log that the responder has set aside.
     #[field(versions = "12+", tag = 20006, ignorable)]
     pub is_outdated: bool,
-    /// The aborted transactions that have records here, for `read_committed` consumers; null for others. With
-    /// `hole_end`, those that overlap with the hole; null if they are unknown.
+    /// The aborted transactions that have records here, for `read_committed` consumers; null for others.
     #[field(nullable, default = Some(Default::default()), ignorable)]
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
     /// The replica this consumer should read from; -1 for the leader.

@@ -3,14 +3,17 @@
 
 use protocol::{
     records::BatchHeader,
-    sorted::SortedMap,
-    types::{Offset, OffsetRange, ProducerId},
+    sorted::{SortedMap, SortedSet},
+    types::{Offset, OffsetRange, ProducerEpoch, ProducerId},
 };
 
-use super::Repair;
+use super::{Repair, TransactionReport};
 use crate::{
     compaction::CleanError,
-    log::Log,
+    log::{
+        Log,
+        undecided::{OpenTransactions, track_open},
+    },
     scan::{
         anchors::{Anchors, Layout},
         chain::{Chain, Cursor, Expected, Link},
@@ -20,8 +23,21 @@ use crate::{
 /// For [`Repair::add`]: no records come from elsewhere, so the log stays as compacted as it is.
 pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
 
-/// The first offset of each producer's open transaction.
-pub(super) type OpenTransactions = SortedMap<ProducerId, Offset>;
+/// The state of one [`Log::give_up`].
+#[derive(Default)]
+pub(super) struct Discard<'a> {
+    /// The index of the segment.
+    pub(super) at: usize,
+    /// The first offset that is given up.
+    pub(super) start: Offset,
+    pub(super) reports: &'a [TransactionReport],
+    /// The transactions that any replica has open at the next gap.
+    pub(super) open: OpenTransactions,
+    /// The producer epochs of those of which compaction has left no record in this log.
+    pub(super) compacted_away: SortedMap<(ProducerId, Offset), ProducerEpoch>,
+    /// Those with records that have survived a compaction, which removes aborted ones.
+    pub(super) survivors: SortedSet<(ProducerId, Offset)>,
+}
 
 impl Repair {
     /// Announces the offsets that an operator gives up. The batches added to their holes may then be outdated.
@@ -36,48 +52,102 @@ impl Repair {
 }
 
 impl Log {
-    /// Lets `repair` drop `offsets`, which it has not filled, unless an earlier hole or another replica has to go
-    /// first.
+    /// Whether `offsets` begin the first hole that `repair` leaves. Only then is it known which transactions are open
+    /// there.
+    #[must_use]
+    pub fn can_give_up(&self, repair: &Repair, offsets: &OffsetRange) -> bool {
+        let earlier = self.damage().into_iter().map(|hole| hole.offsets).filter(|it| it.start < repair.offsets().start);
+        !earlier.chain(repair.remaining()).any(|hole| hole.end <= offsets.start)
+    }
+
+    /// Lets `repair` drop `offsets`, which it has not filled, if [it can](Self::can_give_up).
+    ///
+    /// # Arguments
+    /// - `reports`: those of all other replicas about these offsets.
     ///
     /// # Errors
     /// As for [`Repair::add`].
-    pub fn give_up(&self, repair: &mut Repair, offsets: OffsetRange) -> Result<(), CleanError> {
+    pub fn give_up(
+        &self,
+        repair: &mut Repair,
+        offsets: OffsetRange,
+        reports: &[TransactionReport],
+    ) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
-        let earlier = self.damage().into_iter().map(|hole| hole.offsets).filter(|it| it.start < repair.offsets().start);
-        if earlier.chain(repair.remaining()).any(|hole| hole.end <= offsets.start) {
-            // Until then, nothing shows which of the transactions before that hole are still open here.
+        if !self.can_give_up(repair, &offsets) {
             return Ok(());
         }
-        let is_known_elsewhere = repair.evidence.iter().any(|evidence| evidence.about(&offsets).is_some());
-        let has_missed_markers = self.has_stale_producers() && self.stale.overlaps(&offsets);
-        if has_missed_markers && is_known_elsewhere && !repair.has_unverified() {
-            // That replica also knows which transactions were committed here. This one copies its markers.
-            return Ok(());
+        let first_hole = repair.holes[0].offsets.start;
+        let mut open = self.find_open(at, first_hole)?;
+        self.each_repaired_header(repair, at, first_hole..offsets.start, |header| track_open(&mut open, header))?;
+        let mut discard = Discard { at, start: offsets.start, reports, open, ..Discard::default() };
+        if self.was_compacted() || reports.iter().any(|report| report.is_compacted) {
+            self.trace_compaction(repair, &mut discard)?;
         }
-        let mut open = self.open_in_repair(repair, at, offsets.start)?;
         if repair.has_unverified() {
-            self.keep_valid_batches(repair, at, offsets.clone(), open)?;
+            self.keep_valid_batches(repair, &mut discard, offsets.clone())?;
         } else {
-            self.fill_gap(repair, at, offsets.clone(), &mut open)?;
+            self.fill_gap(repair, &mut discard, offsets.clone())?;
         }
         repair.given_up.push(offsets);
         Ok(())
     }
 
-    /// Like [`Log::find_open`], with the batches that `repair` has added.
-    fn open_in_repair(&self, repair: &Repair, at: usize, offset: Offset) -> Result<OpenTransactions, CleanError> {
-        let from = repair.holes[0].offsets.start;
-        let mut open = self.find_open(at, from)?;
+    /// Finds out what compaction has left of the open transactions, and adds those that only other replicas still have.
+    fn trace_compaction(&self, repair: &Repair, discard: &mut Discard<'_>) -> Result<(), CleanError> {
+        let Discard { at, start, reports, open, compacted_away, survivors } = discard;
+        let reported = || reports.iter().flat_map(|report| &report.open);
+        let Some(from) = open.values().copied().chain(reported().map(|it| it.last_batch)).min() else { return Ok(()) };
+        let (first_dirty, mut present) = (self.first_dirty(), OpenTransactions::new());
+        let (mut epochs, mut last_markers, mut last_cleaned) = (SortedMap::new(), SortedMap::new(), SortedMap::new());
+        let mut note = |header: &BatchHeader| {
+            let BatchHeader { producer_id, producer_epoch, base_offset, record_count, .. } = *header;
+            epochs.insert(producer_id, producer_epoch);
+            if header.attributes.is_control() {
+                last_markers.insert(producer_id, base_offset);
+            } else if record_count == 0 {
+                // Compaction leaves such a batch of an aborted transaction too.
+                return;
+            } else if base_offset < first_dirty && !repair.is_uncompacted(base_offset) {
+                last_cleaned.insert(producer_id, base_offset);
+            }
+            track_open(&mut present, header);
+        };
+        self.each_header(from..self.segments[*at].base, &mut note)?;
+        self.each_repaired_header(repair, *at, from..*start, note)?;
+
+        let with_epoch = |(id, first)| (id, first, epochs.get(&id).copied().unwrap_or(ProducerEpoch(0)));
+        let own = std::mem::take(open).into_iter().map(with_epoch);
+        for (id, offset, epoch) in reported().map(|it| (it.producer_id, it.last_batch, it.producer_epoch)).chain(own) {
+            let has_ended = last_markers.get(&id).is_some_and(|marker| *marker > offset);
+            if !has_ended && !present.contains_key(&id) && !open.contains_key(&id) {
+                open.insert(id, offset);
+                compacted_away.insert((id, offset), epoch);
+            }
+        }
+        survivors.extend(present.clone().into_iter().filter(|(id, first)| last_cleaned.get(id) >= Some(first)));
+        open.extend(present);
+        Ok(())
+    }
+
+    /// Calls `each` for the intact and the added batches of the segment `at` that begin at `offsets`.
+    fn each_repaired_header(
+        &self,
+        repair: &Repair,
+        at: usize,
+        offsets: OffsetRange,
+        mut each: impl FnMut(&BatchHeader),
+    ) -> Result<(), CleanError> {
         let is_valid = repair.each_header(|header| {
-            if (from..offset).contains(&header.base_offset) {
-                track_open(&mut open, header);
+            if offsets.contains(&header.base_offset) {
+                each(header);
             }
         })?;
         if !is_valid {
             self.shared.suspect(&self.dir, Some(self.segments[at].base));
             return Err(CleanError::Aborted);
         }
-        Ok(open)
+        Ok(())
     }
 
     /// The batches of a replaced segment may be outdated, and one may have moved into a gap. Nothing shows which, and
@@ -85,11 +155,10 @@ impl Log {
     fn keep_valid_batches(
         &self,
         repair: &mut Repair,
-        at: usize,
+        discard: &mut Discard<'_>,
         offsets: OffsetRange,
-        mut open: OpenTransactions,
     ) -> Result<(), CleanError> {
-        let segment = &self.segments[at];
+        let segment = &self.segments[discard.at];
         let (file, mut next) = (segment.file(&self.shared, &self.dir)?, offsets.start);
         let epochs = repair.epochs.clone();
         repair.next_source();
@@ -105,44 +174,25 @@ impl Log {
                 Link::Batch(found) if found.header.base_offset >= next && found.header.next_offset() <= offsets.end => {
                     let header = found.header;
                     if std::mem::take(&mut has_skipped) {
-                        self.fill_gap(repair, at, next..header.base_offset, &mut open)?;
+                        self.fill_gap(repair, discard, next..header.base_offset)?;
                         next = header.base_offset;
                     }
                     repair.add(next..header.next_offset(), &chain.read(&found)?, (Offset::ZERO, self.purged))?;
                     next = header.next_offset();
-                    track_open(&mut open, &header);
+                    track_open(&mut discard.open, &header);
                 }
                 Link::Batch(_) | Link::Hole(_) => has_skipped = true,
-                Link::End | Link::Torn { .. } => return self.fill_gap(repair, at, next..offsets.end, &mut open),
+                Link::End | Link::Torn { .. } => return self.fill_gap(repair, discard, next..offsets.end),
             }
         }
     }
 
-    /// Replaces `offsets` with markers for the transactions that may have ended there, and removes those from `open`.
-    fn fill_gap(
-        &self,
-        repair: &mut Repair,
-        at: usize,
-        offsets: OffsetRange,
-        open: &mut OpenTransactions,
-    ) -> Result<(), CleanError> {
+    /// Replaces `offsets` with markers for the transactions that may have ended there.
+    fn fill_gap(&self, repair: &mut Repair, discard: &mut Discard<'_>, offsets: OffsetRange) -> Result<(), CleanError> {
         if offsets.is_empty() {
             return Ok(());
         }
-        let markers = self.replacement_markers(repair, at, &offsets, open)?;
-        if offsets.start < self.first_dirty() {
-            repair.dropped_markers_to = offsets.end.min(self.first_dirty());
-        }
+        let markers = self.replacement_markers(repair, discard, &offsets)?;
         repair.add(offsets, &markers, UNCHANGED)
-    }
-}
-
-pub(super) fn track_open(open: &mut OpenTransactions, header: &BatchHeader) {
-    if header.resets_producers() {
-        open.clear();
-    } else if header.attributes.is_control() {
-        open.remove(&header.producer_id);
-    } else if header.attributes.is_transactional() {
-        open.entry(header.producer_id).or_insert(header.base_offset);
     }
 }

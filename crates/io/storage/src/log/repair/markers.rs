@@ -2,39 +2,42 @@
 //!
 //! Without its marker, a transaction would merge with the producer's next one, and share its outcome. So a gap gets
 //! new markers for the transactions that may have ended in it. A later producer snapshot shows which did not, and
-//! the transaction indexes of any in-sync replica show which were aborted. If all of those are lost too, the rest are
-//! aborted and reported, because consumers must never see aborted records.
+//! the transaction indexes of [any in-sync replica](super::reports) show which were aborted. If all of those are lost
+//! too, the rest are aborted and reported, because consumers must never see aborted records.
 //!
 //! Each offset holds only one marker. A transaction that gets none is [ambiguous](Repair::ambiguous), unless its
 //! producer's next marker has the right outcome anyway.
 
 use protocol::{
     records::{
-        BatchBuilder, BatchHeader, Compression, ControlRecordType, RecordBatch,
+        BatchBuilder, Compression, ControlRecordType, RecordBatch,
         batch::{HEADER_PREFIX_SIZE, NO_SEQUENCE, header_prefix},
-        builder::empty_batch,
     },
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp},
 };
 
-use super::{Repair, giving_up::OpenTransactions};
+use super::{
+    Repair,
+    giving_up::Discard,
+    reports::{UncommittedTransaction, ongoing},
+};
 use crate::{
     disk::DiskError,
     log::Log,
-    producer_state::{Marker, ProducerStates},
-    scan::{Flaw, Step, Walk, chain::Hole},
+    producer_state::Marker,
+    scan::{Step, Walk},
     segment::Segment,
     txn_index::AbortedTxn,
 };
 
-/// The most transactions to send to another replica, which is about 2 MiB.
-const SHARED_ABORTS_MAX: usize = 1 << 16;
+/// A producer, and the offset of a batch of its open transaction.
+type Transaction = (ProducerId, Offset);
 
 /// Whether an open transaction needs a marker in a gap, going by what its producer wrote next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// Nothing, records in a new epoch, or a transaction that the index lists as a separate one.
+    /// Nothing, records in a new epoch, or an abort that the index does not apply to it.
     Likely,
     /// Records that may belong to the same transaction.
     Possible,
@@ -46,39 +49,26 @@ enum Need {
 
 /// What is known about the transactions that are open before a gap.
 struct Outcomes {
-    aborted: Vec<AbortedTxn>,
-    /// The start and the producer of those that continue after it.
-    still_open: Vec<(Offset, ProducerId)>,
+    uncommitted: Vec<UncommittedTransaction>,
     /// Whether all others are committed, unless compaction has removed them from the index.
     is_complete: bool,
-    is_own_index: bool,
+    /// Whether this log's own indexes would show that.
+    has_own_index: bool,
 }
 
-/// What [`Log::aborted_in_hole`] returned on another replica.
-#[derive(Debug)]
-pub struct AbortEvidence {
-    pub offsets: OffsetRange,
-    pub aborted: Vec<AbortedTxn>,
-}
-
-impl AbortEvidence {
-    pub(super) fn about(&self, offsets: &OffsetRange) -> Option<Vec<AbortedTxn>> {
-        let overlaps = |entry: &AbortedTxn| entry.last_offset >= offsets.start && entry.first_offset < offsets.end;
-        let is_covered = self.offsets.start <= offsets.start && offsets.end <= self.offsets.end;
-        is_covered.then(|| self.aborted.iter().copied().filter(overlaps).collect())
-    }
+/// The marker for a transaction that is not listed as uncommitted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Committed,
+    /// Its records were aborted or superseded, so an abort hides nothing that is needed.
+    Obsolete,
+    PresumedAborted,
 }
 
 impl Repair {
-    /// Lets [`Log::give_up`] use the transaction indexes of in-sync replicas.
-    pub fn add_evidence(&mut self, evidence: impl IntoIterator<Item = AbortEvidence>) {
-        self.evidence.extend(evidence);
-    }
-
     /// Whether the batch at `offset` was added from a log that had not compacted it, so that it may be an aborted one.
-    fn is_uncompacted(&self, offset: Offset) -> bool {
-        let piece = self.pieces.range(..=offset).next_back();
-        piece.is_some_and(|(_, piece)| (piece.cleaned..piece.end).contains(&offset))
+    pub(super) fn is_uncompacted(&self, offset: Offset) -> bool {
+        self.piece_at(offset).is_some_and(|piece| piece.cleaned <= offset)
     }
 
     /// The producer and first offset of each transaction that is aborted only because its outcome is unknown.
@@ -96,118 +86,115 @@ impl Repair {
 }
 
 impl Log {
-    /// The aborted transactions that overlap with some offsets of a hole, for another replica that may have to discard
-    /// them. `None` if they are unknown.
-    #[must_use]
-    pub fn aborted_in_hole(&self, offsets: &OffsetRange) -> Option<Vec<AbortedTxn>> {
-        let (aborted, unindexed) = self.indexed_aborts(offsets).ok()?;
-        (unindexed.is_none() && aborted.len() <= SHARED_ABORTS_MAX).then_some(aborted)
-    }
-
-    /// The aborted transactions that overlap with `offsets`, and from where on the indexes may lack such aborts.
-    fn indexed_aborts(&self, offsets: &OffsetRange) -> Result<(Vec<AbortedTxn>, Option<Offset>), DiskError> {
-        let (aborted, reach) = self.collect_aborted(offsets.start, offsets.end)?;
-        let needed = offsets.start..reach.max(offsets.end);
-        // Without a checksum, the index of a missing segment may be missing too.
-        let is_corrupt = |hole: &Hole| !matches!(hole.flaw, Flaw::Missing | Flaw::Replaced);
-        let is_indexed = |segment: &Segment| segment.checksums().is_some() || segment.holes().iter().any(is_corrupt);
-        let unindexed = self.segments[self.segments_with(&needed)].iter().find(|it| it.is_damaged() && !is_indexed(it));
-        let stale = self.stale.get().filter(|_| self.stale.overlaps(&needed)).map(|stale| stale.start);
-        Ok((aborted, stale.into_iter().chain(unindexed.map(|segment| segment.base)).min()))
-    }
-
-    fn outcomes(&self, repair: &Repair, offsets: &OffsetRange) -> Result<Outcomes, DiskError> {
-        let open_in = |producers: &ProducerStates| producers.open_transactions().collect();
-        let (own, unindexed) = self.indexed_aborts(offsets)?;
-        // Replicas have snapshots at different offsets, but should write the same markers if they can.
-        let complete = |aborted, is_own_index| Outcomes {
-            aborted,
-            still_open: open_in(&self.producers),
-            is_complete: true,
-            is_own_index,
+    fn outcomes(&self, discard: &Discard<'_>, offsets: &OffsetRange) -> Result<Outcomes, DiskError> {
+        let (mut own, unindexed) = self.uncommitted(offsets)?;
+        let reported: Vec<_> = discard.reports.iter().filter_map(|report| report.uncommitted.as_ref()).collect();
+        let Some(unindexed) = unindexed.filter(|_| reported.is_empty()) else {
+            // Replicas that discard at the same time use the same lists, and so write the same markers.
+            let mut uncommitted = if unindexed.is_none() { own } else { Vec::new() };
+            uncommitted.extend(reported.into_iter().flatten());
+            uncommitted
+                .retain(|it| it.first_offset < offsets.end && it.abort_offset.is_none_or(|at| at >= offsets.start));
+            return Ok(Outcomes { uncommitted, is_complete: true, has_own_index: unindexed.is_none() });
         };
-        let Some(unindexed) = unindexed else { return Ok(complete(own, true)) };
-        if let Some(mut aborted) = repair.evidence.iter().find_map(|evidence| evidence.about(offsets)) {
-            // This log may have received an abort since.
-            let is_later = |at: Offset| at >= offsets.end && !self.stale.overlaps(&(at..at.plus(1)));
-            aborted.extend(own.into_iter().filter(|entry| is_later(entry.last_offset)));
-            return Ok(complete(aborted, false));
-        }
         // Producer state that was rebuilt across a hole has missed the markers in it.
         let is_valid = |at: &Offset| !self.has_stale_producers() || *at <= unindexed;
-        let next = self.list_snapshots()?.into_iter().find(|at| *at >= offsets.end).filter(is_valid);
-        let snapshot = self.load_snapshot(next.as_slice(), self.end, &mut Vec::new())?;
+        let snapshot = self.producers_after(offsets.end)?.filter(|(at, _)| is_valid(at));
         let current = (self.end, &self.producers);
         let state =
             snapshot.as_ref().map(|(at, producers)| (*at, producers)).or(Some(current).filter(|it| is_valid(&it.0)));
-        Ok(Outcomes {
-            aborted: if unindexed >= offsets.end { own } else { Vec::new() },
-            still_open: state.map(|(_, producers)| open_in(producers)).unwrap_or_default(),
-            // The others have ended where the indexes are intact.
-            is_complete: state.is_some_and(|(at, _)| at <= unindexed),
-            is_own_index: true,
-        })
+        own.retain(|it| it.abort_offset.is_some() && unindexed >= offsets.end);
+        own.extend(state.into_iter().flat_map(|(_, producers)| ongoing(producers)));
+        // The others have ended where the indexes are intact.
+        let is_complete = state.is_some_and(|(at, _)| at <= unindexed);
+        Ok(Outcomes { uncommitted: own, is_complete, has_own_index: is_complete })
     }
 
-    /// The batches of the gap `offsets`. Removes the transactions that they end from `open`.
+    fn outcome(
+        &self,
+        repair: &Repair,
+        discard: &Discard<'_>,
+        outcomes: &Outcomes,
+        transaction: Transaction,
+    ) -> Outcome {
+        let (id, start) = transaction;
+        let is_compacted_away = discard.compacted_away.contains_key(&transaction);
+        // Compaction removes an aborted transaction from the index along with its records. So an index only speaks for
+        // the batches of its own log.
+        let is_own = !is_compacted_away && !repair.is_uncompacted(start);
+        let has_full_index = outcomes.has_own_index || discard.reports.iter().all(|report| !report.is_compacted);
+        let is_proven = !self.was_compacted() && has_full_index
+            || is_own && outcomes.has_own_index
+            || discard.survivors.contains(&transaction)
+            || start < discard.start && discard.reports.iter().any(|report| report.proves_commit(id));
+        let is_unlisted = outcomes.is_complete && !outcomes.uncommitted.iter().any(|it| it.includes(id, start));
+        match () {
+            () if is_unlisted && is_proven => Outcome::Committed,
+            () if is_compacted_away => Outcome::Obsolete,
+            () => Outcome::PresumedAborted,
+        }
+    }
+
+    /// The batches of the gap `offsets`. The transactions that they end are no longer open afterward.
     pub(super) fn replacement_markers(
         &self,
         repair: &mut Repair,
-        at: usize,
+        discard: &mut Discard<'_>,
         offsets: &OffsetRange,
-        open: &mut OpenTransactions,
     ) -> Result<Vec<u8>, DiskError> {
-        let Outcomes { aborted, still_open, is_complete, is_own_index } = self.outcomes(repair, offsets)?;
-        let lost_aborts = aborted.iter().filter(|entry| offsets.contains(&entry.last_offset));
-        let mut markers: SortedMap<_, _> = lost_aborts
-            .map(|entry| (entry.last_offset, (entry.producer_id, entry.first_offset, ControlRecordType::Abort)))
-            .collect();
-        let is_decided = |id: ProducerId, start: Offset| {
-            aborted.iter().any(|entry| entry.producer_id == id && entry.first_offset <= start)
-                || still_open.iter().any(|&(first, producer)| producer == id && first <= start)
-        };
-        let mut others: Vec<_> = open.iter().map(|(id, start)| (*id, *start)).collect();
-        others.retain(|(id, start)| !is_decided(*id, *start));
+        let outcomes = self.outcomes(discard, offsets)?;
+        let (mut markers, mut decided) = (SortedMap::new(), Vec::new());
+        for listed in &outcomes.uncommitted {
+            if let Some(offset) = listed.abort_offset.filter(|offset| offsets.contains(offset)) {
+                let marker = ((listed.producer_id, listed.first_offset), ControlRecordType::Abort);
+                // A replica that has just discarded these offsets may have used this one for another transaction.
+                if markers.entry(offset).or_insert(marker).0.0 != listed.producer_id {
+                    continue;
+                }
+            }
+            decided.push(listed);
+        }
+        let open = discard.open.iter().map(|(id, start)| (*id, *start));
+        let others = open.filter(|&(id, start)| !decided.iter().any(|it| it.includes(id, start)));
+        let mut others: Vec<_> = others.map(|it| (it, self.outcome(repair, discard, &outcomes, it))).collect();
+        // The marker of a transaction has to precede the abort of its producer's next one.
+        let deadlines: SortedMap<_, _> = markers.iter().rev().map(|(offset, ((id, _), _))| (*id, *offset)).collect();
+        others.sort_by_key(|((id, _), _)| deadlines.get(id).copied().unwrap_or(Offset(i64::MAX)));
         let free = (offsets.start.0..offsets.end.0).map(Offset).filter(|offset| !markers.contains_key(offset));
         let free: Vec<_> = free.take(others.len()).collect();
-        // Compaction removes an aborted transaction from the index along with its records. So the index says nothing
-        // about records from a log that is less compacted.
-        let may_be_unlisted = |start| repair.is_uncompacted(start) || !is_own_index && start >= self.first_dirty();
-        let is_committed = |start: Offset| is_complete && !(self.was_compacted() && may_be_unlisted(start));
-        let mut others: Vec<_> = others.into_iter().map(|(id, start)| (id, start, is_committed(start))).collect();
         if free.len() < others.len() {
-            let needs = self.marker_needs(repair, at, offsets.end, &others)?;
-            others.sort_by_key(|(id, ..)| needs[id]);
-            for &(id, start, is_committed) in &others[free.len()..] {
-                if needs[&id] != Need::None {
-                    repair.ambiguous.push((id, start));
-                } else if !is_committed {
-                    repair.presumed_aborted.push((id, start));
+            let needs = self.marker_needs(repair, discard, offsets.end, &others)?;
+            let urgent = others.partition_point(|((id, _), _)| deadlines.contains_key(id));
+            others[urgent..].sort_by_key(|((id, _), _)| needs[id]);
+            for &(transaction @ (id, _), outcome) in &others[free.len()..] {
+                if needs[&id] != Need::None || deadlines.contains_key(&id) {
+                    repair.ambiguous.push(transaction);
+                } else if outcome == Outcome::PresumedAborted {
+                    repair.presumed_aborted.push(transaction);
                 }
             }
         }
-        for (offset, (id, start, is_committed)) in free.into_iter().zip(others) {
-            let kind = if is_committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
-            markers.insert(offset, (id, start, kind));
-            repair.presumed_aborted.extend((!is_committed).then_some((id, start)));
+        for (offset, (transaction, outcome)) in free.into_iter().zip(others) {
+            if deadlines.get(&transaction.0).is_some_and(|deadline| *deadline < offset) {
+                repair.ambiguous.push(transaction);
+                continue;
+            }
+            let kind = if outcome == Outcome::Committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
+            markers.insert(offset, (transaction, kind));
+            repair.presumed_aborted.extend((outcome == Outcome::PresumedAborted).then_some(transaction));
         }
 
-        let segment = &self.segments[at];
+        let segment = &self.segments[discard.at];
         let time =
             segment.largest_timestamp(&self.shared, &self.dir)?.map_or(segment.last_append_time, |(time, _)| time);
-        // Consumers and followers only pass a gap when they receive a batch after it.
-        let last = offsets.end.plus(-1);
-        let needs_last_batch = offsets.end == self.end && !markers.contains_key(&last);
         let mut bytes = Vec::new();
-        for (offset, (id, start, kind)) in markers {
-            open.remove(&id);
+        for (offset, ((id, first), kind)) in markers {
+            // The index has the original start, which compaction may have removed.
+            let transaction = (id, discard.open.remove(&id).unwrap_or(first).max(first));
             // An earlier gap of this repair may have been too small.
-            repair.ambiguous.retain(|transaction| *transaction != (id, start));
+            repair.ambiguous.retain(|ambiguous| *ambiguous != transaction);
             let epoch = self.epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
-            bytes.extend(marker((id, self.producer_epoch_at(start)?), kind, time, offset, epoch));
-        }
-        if needs_last_batch {
-            bytes.extend(placeholder(time, last, self.epochs.epoch_of(last).unwrap_or(LeaderEpoch::NONE)));
+            bytes.extend(marker((id, self.producer_epoch(discard, transaction)?), kind, time, offset, epoch));
         }
         Ok(bytes)
     }
@@ -216,10 +203,11 @@ impl Log {
     fn marker_needs(
         &self,
         repair: &Repair,
-        at: usize,
+        discard: &Discard<'_>,
         from: Offset,
-        open: &[(ProducerId, Offset, bool)],
+        open: &[(Transaction, Outcome)],
     ) -> Result<SortedMap<ProducerId, Need>, DiskError> {
+        let at = discard.at;
         let (mut first_batches, mut first_markers) = (SortedMap::new(), SortedMap::new());
         // This includes the added batches.
         repair.each_header(|header| {
@@ -232,7 +220,7 @@ impl Log {
         })?;
         let mut next_markers = SortedMap::new();
         for segment in &self.segments[at..] {
-            if open.iter().all(|(id, ..)| next_markers.contains_key(id)) {
+            if open.iter().all(|((id, _), _)| next_markers.contains_key(id)) {
                 break;
             }
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
@@ -253,17 +241,21 @@ impl Log {
         let later_holes = self.segments[at + 1..].iter().flat_map(Segment::holes).map(|hole| hole.offsets);
         let next_hole = repair.remaining().into_iter().chain(later_holes).find(|hole| hole.end > from);
         let is_before_next_hole = |offset: Offset| next_hole.as_ref().is_none_or(|hole| offset < hole.start);
-        let need = |&(id, start, is_committed): &(ProducerId, Offset, bool)| {
-            let (epoch, next_marker) = (self.producer_epoch_at(start)?, next_markers.get(&id).copied().flatten());
+        let need = |&(transaction @ (id, _), outcome): &(Transaction, Outcome)| {
+            let is_committed = outcome == Outcome::Committed;
+            let (epoch, next_marker) =
+                (self.producer_epoch(discard, transaction)?, next_markers.get(&id).copied().flatten());
             // A stale index is rebuilt to match whichever markers the gap gets.
-            let indexed = next_marker.map(|(offset, _)| offset..offset.plus(1)).filter(|it| !self.stale.overlaps(it));
+            let next_abort = next_marker.filter(|(_, is_commit)| !is_commit).map(|(offset, _)| offset..offset.plus(1));
+            let indexed = next_abort.filter(|marker| !self.stale.overlaps(marker));
             let aborted = indexed.map(|marker| self.collect_aborted(marker.start, marker.end)).transpose()?;
-            let next_abort = aborted.iter().flat_map(|(aborted, _)| aborted).find(|entry| entry.producer_id == id);
+            let is_continued = |entry: &AbortedTxn| entry.producer_id == id && entry.first_offset < from;
+            let is_separate = aborted.is_some_and(|(aborted, _)| !aborted.iter().any(is_continued));
             // An earlier commit marker may yet be restored to the next hole.
             let is_alike =
                 |(offset, is_commit)| is_commit == is_committed && (is_commit || is_before_next_hole(offset));
             let need = match first_batches.get(&id) {
-                _ if next_abort.is_some_and(|entry| entry.first_offset >= from) => Need::Likely,
+                _ if is_separate => Need::Likely,
                 _ if next_marker.is_some_and(is_alike) => Need::None,
                 Some(next) if next.attributes.is_control() => Need::Unlikely,
                 Some(next) if next.producer_epoch == epoch => Need::Possible,
@@ -274,7 +266,11 @@ impl Log {
         open.iter().map(need).collect()
     }
 
-    fn producer_epoch_at(&self, offset: Offset) -> Result<ProducerEpoch, DiskError> {
+    fn producer_epoch(&self, discard: &Discard<'_>, transaction: Transaction) -> Result<ProducerEpoch, DiskError> {
+        if let Some(epoch) = discard.compacted_away.get(&transaction) {
+            return Ok(*epoch);
+        }
+        let (_, offset) = transaction;
         let Some(segment) = self.segment_of(offset).map(|at| &self.segments[at]) else { return Ok(ProducerEpoch(0)) };
         let Some(place) = segment.locate(&self.shared, &self.dir, offset)? else { return Ok(ProducerEpoch(0)) };
         let file = segment.file(&self.shared, &self.dir)?;
@@ -283,14 +279,6 @@ impl Log {
             _ => ProducerEpoch(0),
         })
     }
-}
-
-/// A batch without records, like the one that compaction leaves at the end of a log.
-fn placeholder(time: Timestamp, base_offset: Offset, partition_leader_epoch: LeaderEpoch) -> Vec<u8> {
-    let mut batch = BatchBuilder::new(Compression::NONE);
-    batch.append(time, None, None, &[]);
-    let header = BatchHeader::read(&batch.build()).expect("it was just built");
-    empty_batch(&BatchHeader { base_offset, partition_leader_epoch, ..header })
 }
 
 fn marker(

@@ -3,18 +3,18 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{
-    records::BatchHeader,
-    types::{Offset, OffsetRange, ProducerId},
+    records::{BatchBuilder, BatchHeader, Compression, builder::empty_batch},
+    types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
 };
 
-use super::{
-    Piece, Repair,
-    giving_up::{OpenTransactions, track_open},
-};
+use super::{Piece, Repair};
 use crate::{
     compaction::{CleanError, CleanedGroup, GroupWriter, Pace},
     disk::{DiskFile, Open, TolerantFile},
-    log::preserve::{copy_out, corrupt_path},
+    log::{
+        preserve::{copy_out, corrupt_path},
+        undecided::{OpenTransactions, track_open},
+    },
     names::Kind,
     scan::{
         Flaw, Step, Walk,
@@ -49,7 +49,7 @@ impl Repair {
         self.check_space(0)?;
         let lost_batches = self.lost_batches()?.into_iter().collect();
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
-        writer.purged = self.purged.max(self.dropped_markers_to.min(self.cleaned)).min(self.sealed_to);
+        writer.purged = self.purged.min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;
@@ -169,8 +169,25 @@ impl Merge<'_> {
             walk.jump(piece.positions.start);
             self.copy_spooled(walk, piece.end, if repair.may_lack_markers(piece) { &undecided } else { &[] })?;
         }
+        if unfilled.peek().is_none() && hole.offsets.end == repair.offsets().end {
+            self.end_with_batch(hole)?;
+        }
         self.next = self.next.max(hole.offsets.end);
         unfilled.try_for_each(|offsets| self.writer.skip(offsets, repair.largest))
+    }
+
+    /// Adds a placeholder if the segment would end in a gap. Readers only pass a gap when they receive a batch after
+    /// it, and a restore from remote storage would take it for a missing segment.
+    fn end_with_batch(&mut self, hole: &Hole) -> Result<(), CleanError> {
+        let (repair, last) = (self.repair, hole.offsets.end.plus(-1));
+        // Another replica may have a batch across a gap that compaction has left.
+        let is_discarded = !repair.target.config.compact || repair.given_up.iter().any(|it| it.contains(&last));
+        if !is_discarded || last < self.next.max(hole.offsets.start) {
+            return Ok(());
+        }
+        let time = repair.largest.unwrap_or(repair.sources[0].touched);
+        let bytes = placeholder(time, last, repair.epochs.recorded(last).unwrap_or(LeaderEpoch::NONE));
+        self.append(&BatchHeader::read(&bytes).expect("it was just built"), &bytes)
     }
 
     /// The source of a replacement may have gaps of its own that it does not know about.
@@ -229,4 +246,12 @@ impl Merge<'_> {
         }
         Ok(())
     }
+}
+
+/// A batch without records, like the one that compaction leaves at the end of a log.
+fn placeholder(time: Timestamp, base_offset: Offset, partition_leader_epoch: LeaderEpoch) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(Compression::NONE);
+    batch.append(time, None, None, &[]);
+    let header = BatchHeader::read(&batch.build()).expect("it was just built");
+    empty_batch(&BatchHeader { base_offset, partition_leader_epoch, ..header })
 }

@@ -155,7 +155,7 @@ fn fill_holes(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool)
             }
         }
         for offsets in repair.remaining().into_iter().filter(|_| gives_up) {
-            log.give_up(&mut repair, offsets).unwrap();
+            log.give_up(&mut repair, offsets, &[]).unwrap();
         }
         from = repair.offsets().end;
         if repair.has_progress() {
@@ -372,7 +372,10 @@ fn giving_up_a_batch_changes_the_outcome_of_no_transaction() {
             };
             content.aborted.iter().any(covers)
         };
-        headers.filter(|it| !it.attributes.is_control() && !is_aborted(it)).map(|it| it.base_offset).collect::<Vec<_>>()
+        headers
+            .filter(|it| it.record_count > 0 && !it.attributes.is_control() && !is_aborted(it))
+            .map(|it| it.base_offset)
+            .collect::<Vec<_>>()
     };
     for (lost, _) in &before.batches[8..24] {
         let disk = FaultDisk::new(1);
@@ -386,7 +389,7 @@ fn giving_up_a_batch_changes_the_outcome_of_no_transaction() {
         node.stop(log);
         unlink(&node, |name| !name.ends_with(".log") && name != crate::PARTITION_METADATA);
         let mut log = node.open(small());
-        // Without the segment list, a gap at the end of a segment has to be discarded again.
+        // Without the segment list, a gap has to be discarded again.
         repair(&mut log, &Vec::new(), lost, true);
         let expected: Vec<_> = committed(&before).into_iter().filter(|offset| *offset != lost.start).collect();
         assert_eq!(committed(&content(&node, &mut log)), expected, "without {lost:?}");

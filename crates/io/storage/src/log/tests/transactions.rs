@@ -343,6 +343,11 @@ fn a_discard_ends_the_transactions_that_begin_in_fetched_batches() {
     assert!(aborted.iter().any(|entry| (entry.first_offset, entry.last_offset) == (Offset(3), Offset(6))));
 }
 
+fn bases_with_records(node: &Node, log: &mut Log) -> Vec<i64> {
+    let headers = repair::content(node, log).batches.into_iter().map(|(_, bytes)| BatchHeader::read(&bytes).unwrap());
+    headers.filter(|header| header.record_count > 0).map(|header| header.base_offset.0).collect()
+}
+
 #[test]
 fn a_discard_drops_the_salvaged_transactions_whose_markers_may_be_purged() {
     let mut intact = scripted(&FaultDisk::new(2), LogConfig::default());
@@ -355,8 +360,7 @@ fn a_discard_drops_the_salvaged_transactions_whose_markers_may_be_purged() {
     let mut log = segment_list::open_replicated(&mut node, config);
     log.note_purged(log.end());
     repair::repair(&mut log, &copy, &repair::NOTHING, true);
-    let bases = repair::content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0);
-    assert_eq!(bases.take(4).collect::<Vec<_>>(), [0, 1, 2, 4]);
+    assert_eq!(bases_with_records(&node, &mut log)[..4], [0, 1, 2, 4]);
 }
 
 #[test]
@@ -364,8 +368,8 @@ fn an_index_does_not_prove_the_commit_of_a_restored_transaction() {
     let (_node, mut log) = restored_from_short_backup(&FaultDisk::new(1), 5);
     let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
     // From a replica that has compacted the aborted records away.
-    repair.add_evidence([crate::AbortEvidence { offsets: Offset(0)..Offset(16), aborted: Vec::new() }]);
-    log.give_up(&mut repair, Offset(0)..Offset(16)).unwrap();
+    let report = crate::TransactionReport { open: Vec::new(), uncommitted: Some(Vec::new()), is_compacted: true };
+    log.give_up(&mut repair, Offset(0)..Offset(16), &[report]).unwrap();
     assert_eq!(repair.presumed_aborted(), [(ProducerId(1), Offset(3)), (ProducerId(2), Offset(4))]);
 }
 
@@ -395,7 +399,7 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
             });
             let mut log = node.open(one_batch_each());
             let crate::NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!() };
-            log.give_up(&mut repair, Offset(2)..Offset(3)).unwrap();
+            log.give_up(&mut repair, Offset(2)..Offset(3), &[]).unwrap();
             assert_eq!(repair.presumed_aborted(), [(ProducerId(ended), Offset(ended - 1))], "case {case}");
             assert_eq!(repair.ambiguous(), [(ProducerId(other), Offset(other - 1))], "case {case}");
         }
@@ -422,7 +426,7 @@ fn append_script(log: &mut Log, script: &[(i64, Option<ControlRecordType>)]) -> 
 fn discard_unless_ambiguous(log: &mut Log) {
     let mut from = Offset::ZERO;
     while let NextRepair::Job(mut repair) = log.next_repair(from, NOW).unwrap() {
-        repair.remaining().into_iter().for_each(|offsets| log.give_up(&mut repair, offsets).unwrap());
+        repair.remaining().into_iter().for_each(|offsets| log.give_up(&mut repair, offsets, &[]).unwrap());
         from = repair.offsets().end;
         if repair.ambiguous().is_empty() && repair.has_progress() {
             assert!(log.begin_repair(&mut repair).unwrap());
@@ -485,21 +489,7 @@ fn a_discard_does_not_commit_an_open_transaction_whose_first_batch_is_lost() {
     unlink(&node, |name| [1, 3].iter().any(|base| name == format!("{base:020}.log")) || name.ends_with(".snapshot"));
     let mut log = node.open(one_batch_each());
     discard_unless_ambiguous(&mut log);
-    let bases: Vec<_> =
-        repair::content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0).collect();
-    assert_eq!(bases, [0, 2, 4]);
-}
-
-#[test]
-fn a_discard_in_the_compacted_part_counts_as_a_purge() {
-    let config = LogConfig { compact: true, ..one_batch_each() };
-    let mut node = scripted(&FaultDisk::new(1), config);
-    unlink(&node, |name| name == format!("{:020}.log", 6));
-    let mut log = segment_list::open_replicated(&mut node, config);
-    log.shared.set_checkpoint(crate::Checkpoint::Cleaner, &log.partition, Some(Offset(10)));
-    assert_eq!(log.purged_offset(), Offset::ZERO);
-    discard_unless_ambiguous(&mut log);
-    assert_eq!(log.purged_offset(), Offset(7));
+    assert_eq!(bases_with_records(&node, &mut log), [0, 2, 4]);
 }
 
 #[test]

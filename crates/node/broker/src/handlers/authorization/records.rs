@@ -172,10 +172,11 @@ impl Authorize<DeleteRecordsResponse<'static>> for DeleteRecordsRequest<'_> {
 
 impl Authorize<DescribeProducersResponse<'static>> for DescribeProducersRequest<'_> {
     fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, DescribeProducersResponse<'static>> {
-        let is_node = by.is_node();
+        // A request about a discard reads the log under its lock.
+        let (is_node, is_for_nodes) = (by.is_node(), self.discard_start >= Offset::ZERO);
         let refused = take_refused(&mut self.topics, |topic| {
             let is_illegal = topic_name::check(&topic.name.to_text()).is_err();
-            is_node || is_illegal || by.may_topic(Read, &topic.name)
+            is_node || is_illegal || !is_for_nodes && by.may_topic(Read, &topic.name)
         });
         let refused = refused.into_iter().map(|topic| TopicResponse {
             name: topic.name.into_owned(),

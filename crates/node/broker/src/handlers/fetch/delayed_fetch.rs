@@ -37,11 +37,7 @@ const LOG_TARGET: &str = "milena_broker::handlers::fetch::waiting";
 pub(super) type Response = WithFileRanges<FetchResponse<'static>>;
 
 fn to_aborted_transaction(aborted: &AbortedTxn) -> AbortedTransaction {
-    AbortedTransaction {
-        producer_id: aborted.producer_id,
-        first_offset: aborted.first_offset,
-        marker_offset: Offset::NONE,
-    }
+    AbortedTransaction { producer_id: aborted.producer_id, first_offset: aborted.first_offset }
 }
 
 #[derive(Clone, Copy)]
@@ -442,13 +438,8 @@ impl FetchOperation {
                 diverging_epoch: EpochEndOffset { epoch, end_offset },
                 ..PartitionResult::failed(ErrorCode::NONE, false)
             },
-            Err(ref error @ ReadError::MissingRecords { until, ref aborted, .. }) => {
-                let with_marker = |entry: &AbortedTxn| AbortedTransaction {
-                    marker_offset: entry.last_offset,
-                    ..to_aborted_transaction(entry)
-                };
-                let aborted = aborted.as_ref().map(|aborted| aborted.iter().map(with_marker).collect());
-                PartitionResult { hole_end: until, aborted, ..PartitionResult::failed(error.code(), false) }
+            Err(error @ ReadError::MissingRecords { until, .. }) => {
+                PartitionResult { hole_end: until, ..PartitionResult::failed(error.code(), false) }
             }
             Err(error @ ReadError::Trimmed { log_start }) => PartitionResult {
                 hole_end: log_start,

@@ -1,13 +1,21 @@
 //! Repairs of compacted logs lose no key, and bring back no deleted one.
 
-use protocol::{ErrorCode, records::CompressionType, status::RepairState};
+use protocol::{
+    ErrorCode,
+    messages::{fetch::FetchRequest, produce::ProduceRequest},
+    records::{BatchBuilder, Compression, CompressionType},
+    status::RepairState,
+    types::{Offset, ProducerEpoch, ProducerId},
+};
 use storage::disk::Disk;
 
-use super::{all_of, pairs, replicated, replicated_with, values_of_a, write};
+use super::{all_of, pairs, replicated, replicated_with, set_broker_config, values_of_a, write};
 use crate::{
+    batches::parse,
     cluster::Cluster,
     repair::{discard_in, state},
-    requests::{bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+    requests::{START, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+    transactional_produce::marker,
 };
 
 fn keys(cluster: &mut Cluster, at: usize) -> Vec<String> {
@@ -198,4 +206,42 @@ fn the_lost_ranges_of_a_restored_segment_can_be_discarded_one_after_the_other() 
         cluster.pass(2000);
     }
     assert_eq!(keys(&mut cluster, 0)[..3], ["a", "c", "b"]);
+}
+
+#[test]
+fn a_discard_ends_a_transaction_that_only_a_less_compacted_replica_still_has() {
+    let configs =
+        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("internal.segment.bytes", "700")];
+    let mut cluster = replicated_with(&configs);
+    set_broker_config(&mut cluster, 2, "log.cleaner.backoff.ms", "86400000");
+    for (epoch, key) in [(0, "aborted"), (1, "committed")] {
+        let mut batch =
+            BatchBuilder::new(Compression::NONE).producer(ProducerId(1), ProducerEpoch(epoch), 0).transactional();
+        batch.append(START.wall, Some(key.as_bytes()), Some(b"1"), &[]);
+        let request =
+            ProduceRequest { transactional_id: Some("tx".into()), ..produce_request(-1, &[("t", 0, batch.build())]) };
+        assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
+        write(&mut cluster, 0, &format!("before-{epoch}"), Some("1"));
+        cluster.ask(0, 2, &marker("t", 0, epoch + 1, key == "committed"));
+    }
+    "abcdefgh".chars().for_each(|key| write(&mut cluster, 0, &key.to_string(), Some("1")));
+    assert_eq!([0, 2].map(|at| keys(&mut cluster, at).contains(&"aborted".to_owned())), [false, true]);
+
+    for member in &cluster.members {
+        let log = storage::disk::read_file(&member.disk, &segment(0), u64::MAX).expect("a segment");
+        let to_marker = parse(&log).into_iter().take_while(|batch| batch.base_offset <= Offset(2));
+        member.disk.flip_bit(&segment(0), to_marker.map(|batch| batch.bytes().len()).sum::<usize>() - 2, 0);
+        member.disk.delete(&segment(0).with_extension("txnindex"));
+    }
+    (0..3).for_each(|at| _ = keys(&mut cluster, at));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    assert_eq!(discard_in(&mut cluster, 0, "t", 0..100), ErrorCode::NONE);
+    cluster.pass(150_000);
+    assert!((0..3).all(|at| state(&cluster, at).is_none()));
+
+    let request = FetchRequest { isolation_level: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) };
+    let data = only_fetched(cluster.ask(2, 12, &request));
+    let has_records = parse(&bytes(&data))[0].base_offset == Offset::ZERO;
+    let aborted: Vec<_> = data.aborted_transactions.expect("a list").iter().map(|it| it.first_offset).collect();
+    assert_eq!((has_records, aborted), (true, vec![Offset::ZERO]));
 }

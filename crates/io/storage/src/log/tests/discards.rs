@@ -1,0 +1,214 @@
+//! A discard on one replica gives every transaction its outcome on all of them, however far they are compacted.
+
+use proptest::{collection::vec, option, prelude::*, sample::select};
+use protocol::records::ControlRecordType;
+
+use super::{
+    repair::content,
+    segment_list::open_replicated,
+    transactions::{listed, marker},
+    *,
+};
+use crate::{CleanLimits, Installed, NextRepair, Repair};
+
+/// A record or a marker of a producer.
+type Step = (i64, Option<ControlRecordType>);
+
+/// A replica, and which of its files it loses besides the batch.
+#[derive(Clone, Copy, Debug)]
+struct Replica {
+    /// After how many steps it is compacted.
+    compacted_at: Option<usize>,
+    loses_index: bool,
+    loses_snapshots: bool,
+}
+
+fn config() -> LogConfig {
+    LogConfig { compact: true, min_cleanable_ratio: 0.0, delete_retention_ms: i64::MAX / 2, ..small() }
+}
+
+/// Every record has a key of its own, so compaction only removes aborted ones.
+fn record(producer: i64, sequence: i32, offset: Offset) -> Vec<u8> {
+    let builder = BatchBuilder::new(Compression::default());
+    let mut builder = builder.producer(ProducerId(producer), ProducerEpoch(0), sequence).transactional();
+    builder.append(NOW, Some(&offset.0.to_be_bytes()), Some(&[b'x'; 300]), &[]);
+    builder.build()
+}
+
+fn replica() -> impl Strategy<Value = Replica> {
+    (option::of(4..=STEPS), any::<bool>(), any::<bool>())
+        .prop_map(|(compacted_at, loses_index, loses_snapshots)| Replica { compacted_at, loses_index, loses_snapshots })
+}
+
+const STEPS: usize = 20;
+
+/// Writes `script`, and corrupts the batches at `lost`. `None` if compaction has removed one of them.
+fn open_corrupt(replica: Replica, script: &[Step], lost: &OffsetRange) -> Option<(Node, Log)> {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config());
+    let mut sequences = [0.., 0.., 0..];
+    for (done, &(producer, kind)) in (1..).zip(script) {
+        let mut next_record = || record(producer, sequences[producer as usize].next().unwrap(), log.end());
+        let bytes = kind.map_or_else(&mut next_record, |kind| marker(producer, kind));
+        append(&mut log, &bytes).unwrap();
+        if replica.compacted_at == Some(done) {
+            sync(&mut log, SyncScope::Checkpoint);
+            let limits = CleanLimits { map_bytes_max: 1 << 16, load_factor: 0.9, io_bytes: 1, secret: [1, 2] };
+            compaction::clean_with(&mut log, NOW, limits, |_| {}).unwrap();
+        }
+    }
+    let mut corrupt = Vec::new();
+    for offset in (lost.start.0..lost.end.0).map(Offset) {
+        let read = log.read(offset, 1, log.end(), true).unwrap().filter(|read| read.base == offset)?;
+        corrupt.push((log.segment_bases().filter(|base| *base <= offset).last()?, read.range.position));
+    }
+    node.stop(log);
+    for (base, position) in corrupt {
+        disk.flip_bit(&node.path(&format!("{:020}.log", base.0)), position as usize + 30, 0);
+        unlink(&node, |name| {
+            replica.loses_index && name == format!("{:020}.txnindex", base.0)
+                || replica.loses_snapshots && name.ends_with(".snapshot")
+        });
+    }
+    let log = open_replicated(&mut node, config());
+    for base in log.segment_bases().collect::<Vec<_>>() {
+        if let Some(mut scrub) = log.scrub(log.scrub_cursor(base)).unwrap() {
+            scrub.run(u64::MAX);
+            log.apply_scrub(&scrub);
+        }
+    }
+    Some((node, log))
+}
+
+/// Lets `fill` complete each repair. Returns `false` if a discard would have to be forced.
+fn repair_with(log: &mut Log, mut fill: impl FnMut(&Log, &mut Repair)) -> bool {
+    loop {
+        let mut repair = match log.next_repair(Offset::ZERO, NOW).unwrap() {
+            NextRepair::Job(repair) => repair,
+            NextRepair::AfterSync => {
+                sync(log, SyncScope::Records);
+                continue;
+            }
+            NextRepair::Nothing => return true,
+        };
+        fill(log, &mut repair);
+        if !repair.ambiguous().is_empty() {
+            return false;
+        }
+        assert!(log.begin_repair(&mut repair).unwrap());
+        let group = repair.write(&mut |_| true).unwrap();
+        let Installed::Swap(swap) = log.install_repair(&repair, group) else { panic!("stale") };
+        log.swapped(&swap, swap.run().map(drop)).unwrap();
+    }
+}
+
+/// Adds the `batches` and gaps of `source`, except at its own holes.
+fn fetch(repair: &mut Repair, batches: &[(OffsetRange, Vec<u8>)], source: &Log) {
+    let holes = source.damage();
+    for offset in repair.remaining().into_iter().flat_map(|hole| hole.start.0..hole.end.0).map(Offset) {
+        if !holes.iter().any(|hole| hole.offsets.contains(&offset)) {
+            let bytes = batches.iter().find(|(offsets, _)| offsets.start == offset).map_or(&[][..], |(_, bytes)| bytes);
+            repair.add(offset..offset.plus(1), bytes, (source.first_dirty(), Offset::ZERO)).unwrap();
+        }
+    }
+}
+
+/// Whether each record is aborted, for those of transactions that have ended.
+fn outcomes(script: &[Step]) -> Vec<(i64, i64, bool)> {
+    let records = (0..).zip(script).filter(|(_, (_, kind))| kind.is_none());
+    let with_outcome = |(offset, &(producer, _)): (i64, &Step)| {
+        let end = script[offset as usize..].iter().find_map(|(id, kind)| kind.filter(|_| *id == producer))?;
+        Some((producer, offset, end == ControlRecordType::Abort))
+    };
+    records.filter_map(with_outcome).collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1000))]
+
+    #[test]
+    fn a_replica_that_copies_a_discard_exposes_no_aborted_record(
+        script in vec((0..3i64, option::of(select(&[ControlRecordType::Commit, ControlRecordType::Abort]))), STEPS),
+        (start, len) in (1..14i64, 1..6i64),
+        replicas in [replica(), replica()],
+    ) {
+        let lost = Offset(start)..Offset(start + len);
+        let [Some((node, mut log)), Some((other_node, mut other))] = replicas.map(|it| open_corrupt(it, &script, &lost))
+        else {
+            return Ok(());
+        };
+        let mut presumed = Vec::new();
+        let theirs = content(&other_node, &mut other).batches;
+        let is_discarded = repair_with(&mut log, |log, repair| {
+            fetch(repair, &theirs, &other);
+            for offsets in repair.remaining() {
+                let report = other.transaction_report(&offsets).unwrap();
+                log.give_up(repair, offsets, &[report]).unwrap();
+            }
+            presumed.extend(repair.presumed_aborted().iter().map(|(producer, _)| producer.0));
+        });
+        if !is_discarded {
+            return Ok(());
+        }
+        let copy = content(&node, &mut log).batches;
+        repair_with(&mut other, |_, repair| fetch(repair, &copy, &log));
+        // A new replica only has the batches.
+        let mut new_node = Node::new(&FaultDisk::new(2));
+        let mut new = new_node.open(config());
+        copy.iter().for_each(|(_, bytes)| _ = new.append_as_follower(bytes, NOW).unwrap());
+        for (node, mut log) in [(node, log), (other_node, other), (new_node, new)] {
+            let (aborted, batches) = (listed(&log), content(&node, &mut log).batches);
+            for (producer, offset, is_aborted) in outcomes(&script) {
+                let batch = batches.iter().find(|(offsets, _)| offsets.start == Offset(offset));
+                if lost.contains(&Offset(offset)) || batch.is_none_or(|(_, bytes)| bytes.len() < 300) {
+                    continue;
+                }
+                // A consumer stops skipping at the producer's next marker.
+                let is_marker = |bytes: &[u8]| {
+                    let header = BatchHeader::read(bytes).unwrap();
+                    header.attributes.is_control() && header.producer_id.0 == producer
+                };
+                let marker = batches.iter().rfind(|(at, bytes)| at.start.0 < offset && is_marker(bytes));
+                let begun = marker.map_or(0, |(at, _)| at.start.0);
+                let is_skipped = aborted.iter().any(|&(id, from, to)| {
+                    id == producer && (begun..=offset).contains(&from) && offset < to
+                });
+                let is_right = is_skipped == is_aborted || is_skipped && presumed.contains(&producer);
+                prop_assert!(is_right, "offset {offset} with {aborted:?}");
+            }
+        }
+        prop_assert!(presumed.is_empty() || replicas.iter().any(|it| it.loses_index), "{presumed:?}");
+    }
+}
+
+#[test]
+fn compaction_keeps_the_index_entry_of_an_aborted_transaction_with_an_empty_batch() {
+    let (aborted, commit) = ([(1, None), (1, Some(ControlRecordType::Abort))], [(0, Some(ControlRecordType::Commit))]);
+    let script = [aborted.as_slice(), &[(0, None); 8], &commit].concat();
+    let replica = Replica { compacted_at: Some(script.len()), loses_index: false, loses_snapshots: false };
+    let (_node, log) = open_corrupt(replica, &script, &(Offset::ZERO..Offset::ZERO)).unwrap();
+    assert_eq!((log.first_dirty() > Offset(1), listed(&log)), (true, vec![(1, 0, 1)]));
+}
+
+#[test]
+fn a_segment_ends_with_a_batch_after_its_last_offsets_are_discarded() {
+    let replica = Replica { compacted_at: None, loses_index: false, loses_snapshots: false };
+    let (node, mut log) = open_corrupt(replica, &[(0, None); 12], &(Offset(3)..Offset(5))).unwrap();
+    assert!(log.segment_bases().any(|base| base == Offset(5)));
+    repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(5), &[]).unwrap());
+    let bases = content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0);
+    assert_eq!(bases.take(5).collect::<Vec<_>>(), [0, 1, 2, 4, 5]);
+}
+
+#[test]
+fn a_replaced_commit_marker_precedes_the_abort_of_the_next_transaction() {
+    let [commit, abort] = [ControlRecordType::Commit, ControlRecordType::Abort].map(Some);
+    let script = [(0, None), (1, None), (2, None), (2, commit), (2, None), (2, abort), (0, commit), (1, commit)];
+    let replica = Replica { compacted_at: None, loses_index: false, loses_snapshots: false };
+    let (node, mut log) = open_corrupt(replica, &script, &(Offset(3)..Offset(7))).unwrap();
+    assert!(repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(7), &[]).unwrap()));
+    let mut new = Node::new(&FaultDisk::new(2)).open(config());
+    content(&node, &mut log).batches.iter().for_each(|(_, bytes)| _ = new.append_as_follower(bytes, NOW).unwrap());
+    assert_eq!(listed(&new), []);
+}
