@@ -86,8 +86,11 @@ impl Log {
                 // An empty first segment is then the result of a power cut.
                 Some(bounds) if !bounds.has_list && oldest <= bounds.first.max(self.start) => {}
                 Some(bounds) => {
-                    // The empty segment that replaces a missing one must not pass for that after another crash.
-                    self.shared.set_list_bounds(&self.partition, Some(ListBounds { has_list: true, ..bounds }))?;
+                    if !bounds.has_list {
+                        // The empty segment that replaces the missing one must not pass for that after another crash.
+                        self.shared.set_list_bounds(&self.partition, Some(ListBounds { has_list: true, ..bounds }))?;
+                        self.shared.sync_manifest()?;
+                    }
                     self.restore_first_segment(bounds.first, input, &mut listing.bases)?;
                     expected.is_complete = true;
                 }

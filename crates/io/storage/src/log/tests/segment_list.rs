@@ -41,7 +41,8 @@ fn retire_below(log: &mut Log, start: Offset) -> RetiredSegments {
 #[test]
 fn a_log_that_was_never_synced_notices_that_its_first_segment_is_deleted() {
     for (start, is_deleted) in [(0, false), (0, true), (7, false), (7, true)] {
-        let (mut node, start) = (Node::new(&FaultDisk::new(1)), Offset(start));
+        let (disk, start) = (FaultDisk::new(1), Offset(start));
+        let mut node = Node::new(&disk);
         let mut log = node.open(small());
         log.truncate_fully(start, NOW).unwrap();
         while log.segment_bases().len() < 3 {
@@ -52,8 +53,9 @@ fn a_log_that_was_never_synced_notices_that_its_first_segment_is_deleted() {
         if is_deleted {
             delete_segment(&node, start);
         }
+        disk.file_system(Path::new("/")).unwrap().sync().unwrap();
         drop(open_replicated(&mut node, small()));
-        let log = open_replicated(&mut node, small());
+        let log = open_replicated(&mut after_power_cut(&node, &disk), small());
         assert_eq!((log.start(), log.end()), (start, end));
         assert_eq!(holes(&log), Vec::from_iter(is_deleted.then_some((start, second))));
     }
