@@ -333,10 +333,12 @@ impl Search {
             if trust == Trust::Complete && (gap.is_some() || is_inside && !is_complete) {
                 self.note_incompatible(source);
             }
+            // The empty batch that ends a discard may be in the middle of a lost one, so it only goes with its gap.
+            let is_stray = header.record_count == 0 && gap.is_some() && trust < Trust::Gaps;
             if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
                 join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
             }
-            if has_epoch && is_inside && (is_complete || trust > Trust::Complete) {
+            if has_epoch && is_inside && !is_stray && (is_complete || trust > Trust::Complete) {
                 join(&mut pieces, Piece { offsets: offsets.clone(), bytes: batch.bytes.clone(), source: assumed });
             } else if self.is_lost_batch(batch, &hole, epochs) {
                 let (offsets, bytes) = (offsets.clone(), batch.bytes.clone());
