@@ -22,8 +22,8 @@ use std::{
 };
 
 use protocol::{
-    records::next_stored,
-    sorted::{SortedMap, SortedSet},
+    records::{StoredBatch, next_stored},
+    sorted::SortedMap,
     types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
 };
 
@@ -34,6 +34,7 @@ use crate::{
     disk::{DiskError, DiskFile, FileRange, Open},
     epochs::EpochCheck,
     names::Kind,
+    producer_state::Marker,
     scan::{Flaw, chain::Hole},
     segment_list::SegmentList,
     txn_index::AbortedTxn,
@@ -83,8 +84,8 @@ pub struct Repair {
     ambiguous: Vec<(ProducerId, Offset)>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
-    /// The producers and offsets of the added transaction markers.
-    markers: SortedSet<(ProducerId, Offset)>,
+    /// The added transaction markers, by producer and offset.
+    markers: SortedMap<(ProducerId, Offset), Marker>,
     /// See [`Log::contradicts_state`].
     contradicts_state: bool,
     /// Where the added batches begin whose leader epochs the log had not recorded there.
@@ -209,8 +210,11 @@ impl Repair {
         while let Ok(Some((batch, behind))) = next_stored(rest) {
             let header = batch.header();
             self.may_have_aborted |= header.attributes.is_transactional() && header.next_offset() > cleaned;
-            if header.attributes.is_control() && header.record_count > 0 {
-                self.markers.insert((header.producer_id, header.base_offset));
+            if let StoredBatch::Current(batch) = &batch
+                && header.attributes.is_control()
+                && let Some(marker) = Marker::of(batch)
+            {
+                self.markers.insert((header.producer_id, header.base_offset), marker);
             }
             let epoch = header.partition_leader_epoch;
             if self.epochs.recorded(header.base_offset) != Some(epoch) {
@@ -396,7 +400,7 @@ impl Log {
             presumed_aborted: Vec::new(),
             ambiguous: Vec::new(),
             may_have_aborted: false,
-            markers: SortedSet::new(),
+            markers: SortedMap::new(),
             contradicts_state: false,
             new_epochs: SortedMap::new(),
             largest: None,
@@ -450,12 +454,12 @@ impl Log {
     fn contradicts_state(&self, repair: &Repair) -> Result<bool, DiskError> {
         let lacks_marker = |entry: &AbortedTxn| {
             let is_filled = repair.piece_at(entry.last_offset).is_some();
-            is_filled && !repair.markers.contains(&(entry.producer_id, entry.last_offset))
+            is_filled && repair.markers.get(&(entry.producer_id, entry.last_offset)).is_none_or(|marker| marker.commit)
         };
         if repair.aborted.iter().flatten().any(lacks_marker) {
             return Ok(true);
         }
-        let Some(first_marker) = repair.markers.iter().map(|(_, offset)| *offset).min() else { return Ok(false) };
+        let Some(first_marker) = repair.markers.keys().map(|(_, offset)| *offset).min() else { return Ok(false) };
         let end = repair.offsets().end;
         let (beyond, _) = self.collect_aborted(end, end)?;
         let aborted = repair.aborted.iter().flatten().chain(&beyond);

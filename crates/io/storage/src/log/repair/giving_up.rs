@@ -98,7 +98,7 @@ impl Log {
         let Discard { at, start, reports, open, compacted_away, survivors } = discard;
         let reported = || reports.iter().flat_map(|report| &report.open);
         let Some(from) = open.values().copied().chain(reported().map(|it| it.last_batch)).min() else { return Ok(()) };
-        let (first_dirty, mut present) = (self.first_dirty(), OpenTransactions::new());
+        let (cleaned, mut present) = (self.start..self.first_dirty(), OpenTransactions::new());
         let (mut epochs, mut last_markers, mut last_cleaned) = (SortedMap::new(), SortedMap::new(), SortedMap::new());
         let mut note = |header: &BatchHeader| {
             let BatchHeader { producer_id, producer_epoch, base_offset, record_count, .. } = *header;
@@ -108,7 +108,7 @@ impl Log {
             } else if record_count == 0 {
                 // Compaction leaves such a batch of an aborted transaction too.
                 return;
-            } else if base_offset < first_dirty && !repair.is_uncompacted(base_offset) {
+            } else if cleaned.contains(&base_offset) && !repair.is_uncompacted(base_offset) {
                 last_cleaned.insert(producer_id, base_offset);
             }
             track_open(&mut present, header);

@@ -82,6 +82,10 @@ impl Log {
     }
 
     fn possibly_open(&self, offset: Offset) -> Result<Vec<OpenTransaction>, DiskError> {
+        if self.segments.first().is_none_or(|first| offset <= first.base) {
+            // An empty log has no directory.
+            return Ok(Vec::new());
+        }
         let snapshot = self.load_snapshot(&self.list_snapshots()?, offset, &mut Vec::new())?;
         let (at, producers) = snapshot.unwrap_or_default();
         let from = producers.open_transactions().map(|(start, _)| start).fold(at, Offset::min);

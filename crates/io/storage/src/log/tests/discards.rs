@@ -212,3 +212,9 @@ fn a_replaced_commit_marker_precedes_the_abort_of_the_next_transaction() {
     content(&node, &mut log).batches.iter().for_each(|(_, bytes)| _ = new.append_as_follower(bytes, NOW).unwrap());
     assert_eq!(listed(&new), []);
 }
+
+#[test]
+fn an_empty_log_reports_that_it_knows_nothing() {
+    let log = Node::new(&FaultDisk::new(1)).open(small());
+    assert_eq!(log.transaction_report(&(Offset(3)..Offset(5))), Ok(crate::TransactionReport::default()));
+}
