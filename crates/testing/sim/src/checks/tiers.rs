@@ -157,15 +157,16 @@ fn copied(store: &FaultDisk, partition: &Partition, from: Offset) -> Result<Offs
     for entry in store.list(&dir).unwrap_or_default() {
         let Some(stem) = entry.name.strip_suffix(".snapshot") else { continue };
         let bytes = read_file(store, &dir.join(stem).with_extension("log"), u64::MAX).unwrap_or_default();
-        let (mut rest, mut offsets) = (&bytes[..], None::<(Offset, Offset)>);
+        let Some(base) = stem.get(..20).and_then(|base| base.parse().ok()).map(Offset) else { continue };
+        let (mut rest, mut end) = (&bytes[..], base);
+        // A discard leaves a gap, but never at the end of a segment.
         while let Ok(Some((batch, behind))) = next_batch(rest)
             && batch.crc_is_valid()
-            && offsets.is_none_or(|(_, end)| end == batch.base_offset)
+            && end <= batch.base_offset
         {
-            rest = behind;
-            offsets = Some((offsets.map_or(batch.base_offset, |(base, _)| base), batch.next_offset()));
+            (rest, end) = (behind, batch.next_offset());
         }
-        copies.extend(offsets);
+        copies.push((base, end));
     }
     copies.sort_unstable();
     Ok(copies.into_iter().fold(from, |at, (base, end)| if base <= at { at.max(end) } else { at }))
