@@ -69,6 +69,12 @@ impl Repair {
         let lost = self.lost_headers()?.into_iter().filter(|found| !found.reaches_back());
         let mut lost: Vec<_> = lost.map(|found| found.header).collect();
         lost.retain(|header| holes.iter().any(|hole| is_within(&offsets_of(header), hole)));
+        if !lost.is_empty() {
+            // The digest only has last offsets. A header with a corrupt base offset could pass for another batch.
+            let mut found = SortedSet::new();
+            self.each_header(|header| found.extend(self.piece_at(header.base_offset).map(|_| header.crc)))?;
+            lost.retain(|header| !found.contains(&header.crc));
+        }
         let last_base = match self.confirm_by_digest(&[])? {
             Some(last_base) => {
                 lost.clear();
