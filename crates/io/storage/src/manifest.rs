@@ -9,7 +9,7 @@
 //! - generation:<id> 0 <crc>
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
-//! - list:0:orders 0 <crc>              it has no segment list yet, and its first segment has this offset
+//! - list:0:orders 0 <crc>              it has no segment list, and its first segment has this offset
 //! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds` (and `stale`, if set)
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
@@ -68,7 +68,7 @@ pub struct ManifestEntry {
 /// What a log has to know even if its segment list is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListBounds {
-    /// Whether a list has been saved. Until then, only `first` is known.
+    /// Whether the log has a saved list. Otherwise only `first` is known.
     pub has_list: bool,
     /// A lower bound of the first segment's base offset.
     pub first: Offset,

@@ -523,7 +523,7 @@ impl SegmentList {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
         (state.listed, state.is_saved) = (Listed::default(), false);
-        state.remove(shared, dir)
+        state.remove(shared, dir, None)
     }
 }
 
@@ -566,18 +566,18 @@ impl State {
         shared.set_list_bounds(&self.partition, self.listed.bounds())
     }
 
-    /// The space of the old file is usually enough for the new one. If not, the next start trusts the segments.
+    /// The old file's space is usually enough for the new one. If not, the next start only knows the first offset.
     fn remove_and_save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        self.remove(shared, dir)?;
+        self.remove(shared, dir, Some(ListBounds::unlisted(self.listed.first)))?;
         let saved = self.save(shared, dir);
         if lacks_space(&saved) { remove_temporary(shared, dir) } else { saved }
     }
 
-    fn remove(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        shared.set_list_bounds(&self.partition, None)?;
+    fn remove(&mut self, shared: &Shared, dir: &Path, bounds: Option<ListBounds>) -> Result<(), DiskError> {
+        shared.set_list_bounds(&self.partition, bounds)?;
         pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())).and_then(|()| shared.disk.sync_dir(dir)))?;
         // The manifest may have needed the space that is free now.
-        shared.set_list_bounds(&self.partition, None)
+        shared.set_list_bounds(&self.partition, bounds)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Shared {
-    /// `None` if the log was begun by a program without segment lists, or had to give up its list.
+    /// `None` if the log was begun by a program without segment lists.
     pub(crate) fn list_bounds(&self, partition: &TopicPartition) -> Option<ListBounds> {
         self.books.lock().manifest.list_bounds.get(partition).copied()
     }
