@@ -144,10 +144,14 @@ impl LogOpener {
             true => dir.log_dir.open_replicated_log(id, *topic_id, log_config, self.now),
             false => dir.log_dir.open_log(id, *topic_id, log_config, self.now),
         };
-        let resolution = resolution.or(bugs::on("lost-end-is-accepted-at-once").then_some(Resolution::Lead));
+        // An election is void if the log has lost more since it reported its end.
+        let resolve = |lost| {
+            let valid = resolution.filter(|it| *it != Resolution::Lead || !self.lost_ends.is_new(self.key(), lost));
+            valid.or(bugs::on("lost-end-is-accepted-at-once").then_some(Resolution::Lead))
+        };
         match open() {
             Err(OpenError::OtherTopic { .. }) => dir.set_aside(id, self.unique),
-            Err(OpenError::LostEnd(lost)) => match resolution {
+            Err(OpenError::LostEnd(lost)) => match resolve(lost) {
                 Some(Resolution::Follow) => {
                     // Keep the files if possible: they may have the last copy of a hole in the leader's log.
                     let may_miss_tombstones = !self.lost_ends.leader_reports_purged(self.key());

@@ -42,16 +42,19 @@ impl LostEnds {
         self.0.lock().contains_key(&key)
     }
 
-    /// Returns whether the loss is new.
+    /// Begins a withdrawal if the loss [is new](Self::is_new), and returns whether it is.
     pub(crate) fn insert(&self, key: PartitionKey, lost: LostEnd) -> bool {
-        let is_new = !self.contains(key);
-        self.0.lock().entry(key).or_insert(Entry {
-            lost,
-            withdrawal: Withdrawal::Detected,
-            confirmed: None,
-            leader_reports_purged: false,
-        });
+        let is_new = self.is_new(key, lost);
+        if is_new {
+            let entry = Entry { lost, withdrawal: Withdrawal::Detected, confirmed: None, leader_reports_purged: false };
+            self.0.lock().insert(key, entry);
+        }
         is_new
+    }
+
+    /// Whether the log is shorter than the controller may have been told.
+    pub(crate) fn is_new(&self, key: PartitionKey, lost: LostEnd) -> bool {
+        self.0.lock().get(&key).is_none_or(|entry| lost.end < entry.lost.end)
     }
 
     pub(crate) fn remove(&self, key: PartitionKey) {
