@@ -261,8 +261,10 @@ impl Host {
     /// Whether the disk has stopped in the middle of something, or has no room for what must be written, and so the
     /// process has ended; with how.
     pub(crate) fn is_dead(&self) -> Option<Death> {
-        // Without room for its vote, or for what is committed, a controller cannot go on.
-        let is_stuck = || self.is_full && self.node.as_ref().is_some_and(|node| node.trouble().is_some());
+        // A controller stops if it has no space for its vote or for what is committed. So it does if it has to truncate
+        // a deleted segment before it could rewrite its log; its next start fetches the records again.
+        let has_stopped = |node: &Node| (self.is_full || node.quorum.is_corrupt()) && node.trouble().is_some();
+        let is_stuck = || self.node.as_deref().is_some_and(has_stopped);
         let stopped_in_store = || self.store.as_ref().is_some_and(|(store, host)| store.is_dead(*host));
         let stopped = self.dying.filter(|(_, stop_at)| self.disk.changes() >= *stop_at || stopped_in_store());
         let stopped = stopped.map(|(death, _)| death);

@@ -108,11 +108,13 @@ impl World {
             source != host && self.hosts.len() > 2 && !self.plan.nodes.iter().any(|node| node.broker_only);
         let Some(image) = self.checks.newest_image().filter(|_| is_possible) else { return false };
         let source = &self.hosts[source];
-        let voters = source.known_voters();
+        // A node that falls back to voters who have all left cannot tell its own quorum from another one, and stops.
+        let known: Vec<_> = self.hosts.iter().map(|host| host.known_voters()).collect();
+        let is_voter = |key| known.iter().all(|voters| voters.contains(&key));
         let are_all_voters = || {
             self.hosts.iter().all(|host| {
                 let logs = host.logs(image);
-                !logs.is_recovering() && logs.directory().is_some_and(|id| voters.contains(&(host.id(), id)))
+                !logs.is_recovering() && logs.directory().is_some_and(|id| is_voter((host.id(), id)))
             })
         };
         !source.has_corrupt_metadata
