@@ -272,7 +272,12 @@ impl Replica {
         let end = self.intact().next_back().filter(|_| !log.is_compacted).map_or(0, |last| last.offsets.start);
         let batches = self.segments.iter().flat_map(|segment| segment.batches.iter().map(move |it| (segment, it)));
         let altered = batches.filter(move |(_, it)| matches!(it.state, State::Altered) && it.offsets.end <= end);
-        altered.filter(|(segment, it)| !log.has_batch(segment.parse(it).crc)).map(|(_, it)| it.offsets.clone())
+        // A replica that has not learned of a trim may discard those offsets, and write new markers there.
+        let is_foreign = |(segment, it): &(&Segment, &Batch)| {
+            let batch = segment.parse(it);
+            !log.has_batch(batch.crc) && !(batch.attributes.is_control() && it.offsets.end <= log.trim_requested)
+        };
+        altered.filter(is_foreign).map(|(_, it)| it.offsets.clone())
     }
 
     /// Marks the offsets of which it has an intact record.
