@@ -49,7 +49,9 @@ impl World {
             let replicas = &self.replicas[log].hosts;
             // Even without required records, some replica has to know where the log ends.
             let is_behind = || replicas[other].end() < replicas[host].end() || self.flaw(other, log).is_some();
-            let has_lost_end = replicas[other].has_lost_end && is_behind();
+            // Its files may look complete although it cannot verify the last records.
+            let is_open = || self.partition_on(other, log).is_some_and(|partition| partition.is_open());
+            let has_lost_end = replicas[other].has_lost_end && (is_behind() || !is_open());
             self.replicas[log].hosts[other].has_lost_end = has_lost_end;
             if has_lost_end {
                 return false;
