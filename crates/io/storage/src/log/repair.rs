@@ -253,7 +253,8 @@ impl Repair {
             while let Ok(Some((batch, behind))) = next_stored(rest)
                 && let header = batch.header()
                 && (header.base_offset == next && batch.crc_is_valid())
-                && self.epochs.allows(next, header.partition_leader_epoch)
+                // The CRC does not cover the epoch, and the log would take over a wrong one.
+                && self.epochs.recorded(next) == Some(header.partition_leader_epoch)
             {
                 (rest, next) = (behind, header.next_offset());
             }
