@@ -138,8 +138,10 @@ impl Operator {
             }
             if hole.offsets.start >= committed.end() {
                 committed.abandoned.push(hole.offsets.clone());
-                // A producer that retries these batches finds its later ones in the log.
-                cx.history.topics[committed.topic].partitions[partition].losses += 1;
+                // A producer that retries these batches finds its later ones in the log, even after a retry of an
+                // earlier one has succeeded.
+                let log = &mut cx.history.topics[committed.topic].partitions[partition];
+                (log.losses, log.may_forget_batches) = (log.losses + 1, true);
             }
             let offsets = Offset(hole.offsets.start)..Offset(hole.offsets.end);
             let request =

@@ -61,7 +61,7 @@ pub(crate) struct PartitionLog {
     /// Whether a leader may have resumed after its remote segments. Their producer snapshots have only the last batch
     /// of each producer, so retries of earlier ones are written again, as in Apache Kafka.
     pub(crate) may_have_duplicates: bool,
-    /// Whether a leader has had another disk. It may then have loaded such a snapshot, too.
+    /// Whether a leader has had another disk, and may have loaded such a snapshot, or has discarded a retried batch.
     pub(crate) may_forget_batches: bool,
     /// Where the log ended when each leader took over.
     pub(crate) takeovers: Vec<(LeaderEpoch, i64)>,
