@@ -334,7 +334,8 @@ impl Search {
                 self.note_incompatible(source);
             }
             // The empty batch that ends a discard may be in the middle of a lost one, so it only goes with its gap.
-            let is_stray = header.record_count == 0 && gap.is_some() && trust < Trust::Gaps;
+            let is_adjacent = offsets.start == pieces.last().map_or(hole.start, |piece| piece.offsets.end);
+            let is_stray = header.record_count == 0 && !is_adjacent && trust < Trust::Gaps;
             if let Some(gap) = gap.filter(|_| has_epoch && trust == Trust::Gaps) {
                 join(&mut pieces, Piece { offsets: gap, bytes: batch.bytes.start..batch.bytes.start, source: assumed });
             }
