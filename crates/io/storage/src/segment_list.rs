@@ -568,7 +568,9 @@ impl State {
 
     /// The old file's space is usually enough for the new one. If not, the next start only knows the first offset.
     fn remove_and_save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        self.remove(shared, dir, Some(ListBounds::unlisted(self.listed.first)))?;
+        // Without bounds, the next start knows that the first offset is unverified.
+        let verified = Some(self.listed.first).filter(|first| self.listed.unverified_start != Some(*first));
+        self.remove(shared, dir, verified.map(ListBounds::unlisted))?;
         let saved = self.save(shared, dir);
         if lacks_space(&saved) { remove_temporary(shared, dir) } else { saved }
     }
