@@ -254,7 +254,8 @@ impl Repair {
                 && let header = batch.header()
                 && (header.base_offset == next && batch.crc_is_valid())
                 // The CRC does not cover the epoch, and the log would take over a wrong one.
-                && self.epochs.recorded(next) == Some(header.partition_leader_epoch)
+                && (matches!(batch, StoredBatch::Legacy(_))
+                    || self.epochs.recorded(next).unwrap_or(LeaderEpoch::NONE) == header.partition_leader_epoch)
             {
                 (rest, next) = (behind, header.next_offset());
             }
