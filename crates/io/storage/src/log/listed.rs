@@ -88,8 +88,7 @@ impl Log {
                 Some(bounds) => {
                     if !bounds.has_list {
                         // The empty segment that replaces the missing one must not pass for that after another crash.
-                        self.shared.set_list_bounds(&self.partition, Some(ListBounds { has_list: true, ..bounds }))?;
-                        self.shared.sync_manifest()?;
+                        self.expect_list(bounds)?;
                     }
                     self.restore_first_segment(bounds.first, input, &mut listing.bases)?;
                     expected.is_complete = true;

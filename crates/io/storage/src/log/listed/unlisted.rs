@@ -10,7 +10,7 @@ use crate::{
     disk::DiskError,
     log::{Log, OpenInput, OpenWarning},
     log_dir::is_metadata,
-    manifest::ListBounds,
+    manifest::{self, ListBounds},
     names::Kind,
     scan::{
         Flaw,
@@ -27,6 +27,17 @@ impl Log {
             self.shared.set_list_bounds(&self.partition, Some(ListBounds::unlisted(base)))?;
         }
         Ok(())
+    }
+
+    /// Durably records that the log counts as having lost its list.
+    pub(super) fn expect_list(&self, bounds: ListBounds) -> Result<(), DiskError> {
+        let bounds = Some(ListBounds { has_list: true, ..bounds });
+        self.shared.set_list_bounds(&self.partition, bounds)?;
+        if self.shared.list_bounds(&self.partition) != bounds {
+            let path = self.shared.root.join(manifest::FILE_NAME);
+            return Err(DiskError::new("write", &path, std::io::ErrorKind::StorageFull));
+        }
+        self.shared.sync_manifest()
     }
 
     /// Creates an empty segment at `first` if the oldest ones are missing. The gap after it then becomes a hole.
