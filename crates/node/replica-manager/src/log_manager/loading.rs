@@ -181,6 +181,14 @@ impl LogOpener {
                 }
                 Some(Resolution::Alone) | None => return Err(OpenError::LostEnd(lost)),
             },
+            // A shorter unsynced end looks like a torn write, so only the report shows the loss.
+            Ok((log, _))
+                if resolution == Some(Resolution::Lead)
+                    && let Some(reported) = self.lost_ends.get(self.key()).filter(|it| log.end() < it.end) =>
+            {
+                let epoch = log.epochs().epoch_of(log.end().plus(-1)).unwrap_or(LeaderEpoch::NONE);
+                return Err(OpenError::LostEnd(storage::LostEnd { end: log.end(), epoch, ..reported }));
+            }
             opened => return opened,
         }
         open()

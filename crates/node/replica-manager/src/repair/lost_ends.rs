@@ -54,7 +54,11 @@ impl LostEnds {
 
     /// Whether the log is shorter than the controller may have been told.
     pub(crate) fn is_new(&self, key: PartitionKey, lost: LostEnd) -> bool {
-        self.0.lock().get(&key).is_none_or(|entry| lost.end < entry.lost.end)
+        self.get(key).is_none_or(|known| lost.end < known.end)
+    }
+
+    pub(crate) fn get(&self, key: PartitionKey) -> Option<LostEnd> {
+        self.0.lock().get(&key).map(|entry| entry.lost)
     }
 
     pub(crate) fn remove(&self, key: PartitionKey) {
