@@ -275,7 +275,8 @@ impl Replica {
         // A replica that has not learned of a trim may discard those offsets, and write new markers there.
         let is_foreign = |(segment, it): &(&Segment, &Batch)| {
             let batch = segment.parse(it);
-            !log.has_batch(batch.crc) && !(batch.attributes.is_control() && it.offsets.end <= log.trim_requested)
+            let may_be_replacement = batch.attributes.is_control() && it.offsets.end <= log.trim_requested;
+            !log.has_batch(batch.crc) && !may_be_replacement
         };
         altered.filter(is_foreign).map(|(_, it)| it.offsets.clone())
     }
