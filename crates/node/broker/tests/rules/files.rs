@@ -288,11 +288,14 @@ fn a_disk_that_fills_at_any_moment_loses_nothing_that_was_acknowledged_and_stops
         ]);
         node.topic("t", 1, &[("index.interval.bytes", "1"), ("segment.bytes", "1048576")]);
         leave(&node, free);
-        let mut acknowledged = Vec::new();
+        let (mut acknowledged, mut timed_out) = (Vec::new(), Vec::new());
         for i in 0..40 {
             let value = format!("{i}-{}", "x".repeat(300));
-            if node.produce("t", batch(&[&value])).error_code == ErrorCode::NONE {
-                acknowledged.push(value);
+            match node.produce("t", batch(&[&value])).error_code {
+                ErrorCode::NONE => acknowledged.push(value),
+                // It is written, and is committed once a sync has space.
+                ErrorCode::REQUEST_TIMED_OUT => timed_out.push(value),
+                _ => {}
             }
             if i % 10 == 9 {
                 node.pass_ms(60_000);
@@ -303,9 +306,9 @@ fn a_disk_that_fills_at_any_moment_loses_nothing_that_was_acknowledged_and_stops
         node.disk.set_capacity(u64::MAX);
         node.pass_ms(2000);
         node.produced("t", batch(&["last"]));
-        acknowledged.push("last".to_owned());
         let node = node.kill();
-        assert_eq!(values(&node.records("t", 0)), acknowledged, "{free} bytes");
+        let expected = [acknowledged, timed_out, vec!["last".to_owned()]].concat();
+        assert_eq!(values(&node.records("t", 0)), expected, "{free} bytes");
     }
 }
 

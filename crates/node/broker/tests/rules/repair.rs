@@ -14,7 +14,7 @@ use protocol::{
 use storage::disk::Disk;
 
 use crate::{
-    batches::{only_header, sequenced, values},
+    batches::{only_header, parse, sequenced, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
     requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
@@ -122,9 +122,12 @@ fn only_the_offsets_without_any_copy_are_given_up() {
     cluster.until("no hole", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
     for at in 0..3 {
         assert_eq!(cluster.node(at).replicas.repairs.discarded_offsets.get(), 1);
-        assert_eq!(fetch(&mut cluster, at, 2).expect("the later records"), VALUES[3..]);
+        // If a segment ends at the discarded offset, it has an empty batch there.
+        let data = only_fetched(cluster.ask(at, 12, &fetch_request(&[(TOPIC, &[fetch_partition(0, 2)])])));
+        assert!(parse(&bytes(&data))[0].next_offset() >= Offset(3));
+        assert_eq!(fetch(&mut cluster, at, 3).expect("the later records"), VALUES[3..]);
+        assert_eq!(fetch(&mut cluster, at, 0).expect("the earlier records")[..2], VALUES[..2]);
     }
-    assert!(are_equal(&cluster, &["zero", "one", "three", "four"]));
 }
 
 #[test]
