@@ -49,9 +49,10 @@ impl World {
             let replicas = &self.replicas[log].hosts;
             // Even without required records, some replica has to know where the log ends.
             let is_behind = || replicas[other].end() < replicas[host].end() || self.flaw(other, log).is_some();
-            // Its files may look complete although it cannot verify the last records.
+            // Under a backup, its files may look complete although it cannot verify the last records.
             let is_open = || self.partition_on(other, log).is_some_and(|partition| partition.is_open());
-            let has_lost_end = replicas[other].has_lost_end && (is_behind() || !is_open());
+            let may_be_unverified = || replicas[other].backup.is_some() && !is_open();
+            let has_lost_end = replicas[other].has_lost_end && (is_behind() || may_be_unverified());
             self.replicas[log].hosts[other].has_lost_end = has_lost_end;
             if has_lost_end {
                 return false;
