@@ -406,6 +406,19 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
     }
 }
 
+#[test]
+fn a_discard_in_a_compacted_log_counts_as_a_purge() {
+    for (compact, purged) in [(true, 7), (false, 0)] {
+        let config = LogConfig { compact, ..one_batch_each() };
+        let mut node = scripted(&FaultDisk::new(1), config);
+        unlink(&node, |name| name == format!("{:020}.log", 6));
+        let mut log = segment_list::open_replicated(&mut node, config);
+        discard_unless_ambiguous(&mut log);
+        drop(log);
+        assert_eq!(segment_list::open_replicated(&mut node, config).purged_offset(), Offset(purged));
+    }
+}
+
 /// Appends a marker or a record for each producer. Returns the producer and offset of each aborted record.
 fn append_script(log: &mut Log, script: &[(i64, Option<ControlRecordType>)]) -> Vec<(i64, i64)> {
     let (mut sequences, mut open, mut aborted) = ([0.., 0.., 0..], Vec::new(), Vec::new());

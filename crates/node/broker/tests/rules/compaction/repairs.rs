@@ -208,12 +208,20 @@ fn the_lost_ranges_of_a_restored_segment_can_be_discarded_one_after_the_other() 
     assert_eq!(keys(&mut cluster, 0)[..3], ["a", "c", "b"]);
 }
 
-#[test]
-fn a_discard_ends_a_transaction_that_only_a_less_compacted_replica_still_has() {
-    let configs =
-        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("internal.segment.bytes", "700")];
-    let mut cluster = replicated_with(&configs);
-    set_broker_config(&mut cluster, 2, "log.cleaner.backoff.ms", "86400000");
+/// A topic whose segments are compacted as soon as they are sealed.
+fn eagerly_compacted() -> Cluster {
+    replicated_with(&[
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("internal.segment.bytes", "700"),
+    ])
+}
+
+/// Aborts a transaction at offset 2, commits its producer's next one, and seals their segment.
+///
+/// # Arguments
+/// - `before_abort`: runs while the first transaction is open.
+fn abort_then_commit(cluster: &mut Cluster, mut before_abort: impl FnMut(&mut Cluster)) {
     for (epoch, key) in [(0, "aborted"), (1, "committed")] {
         let mut batch =
             BatchBuilder::new(Compression::NONE).producer(ProducerId(1), ProducerEpoch(epoch), 0).transactional();
@@ -221,27 +229,66 @@ fn a_discard_ends_a_transaction_that_only_a_less_compacted_replica_still_has() {
         let request =
             ProduceRequest { transactional_id: Some("tx".into()), ..produce_request(-1, &[("t", 0, batch.build())]) };
         assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
-        write(&mut cluster, 0, &format!("before-{epoch}"), Some("1"));
+        write(cluster, 0, &format!("before-{epoch}"), Some("1"));
+        if key == "aborted" {
+            before_abort(cluster);
+        }
         cluster.ask(0, 2, &marker("t", 0, epoch + 1, key == "committed"));
     }
-    "abcdefgh".chars().for_each(|key| write(&mut cluster, 0, &key.to_string(), Some("1")));
-    assert_eq!([0, 2].map(|at| keys(&mut cluster, at).contains(&"aborted".to_owned())), [false, true]);
+    "abcdefgh".chars().for_each(|key| write(cluster, 0, &key.to_string(), Some("1")));
+}
 
+/// Corrupts the abort marker of [`abort_then_commit`] on every replica, and deletes the transaction indexes.
+fn lose_abort_marker(cluster: &mut Cluster) {
     for member in &cluster.members {
         let log = storage::disk::read_file(&member.disk, &segment(0), u64::MAX).expect("a segment");
         let to_marker = parse(&log).into_iter().take_while(|batch| batch.base_offset <= Offset(2));
         member.disk.flip_bit(&segment(0), to_marker.map(|batch| batch.bytes().len()).sum::<usize>() - 2, 0);
         member.disk.delete(&segment(0).with_extension("txnindex"));
     }
-    (0..3).for_each(|at| _ = keys(&mut cluster, at));
+    (0..3).for_each(|at| _ = keys(cluster, at));
     cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+}
+
+/// Whether a replica has the aborted batch at offset 0, and where it says that aborted transactions begin.
+fn aborted_on(cluster: &mut Cluster, at: usize) -> (bool, Vec<Offset>) {
+    let request = FetchRequest { isolation_level: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) };
+    let data = only_fetched(cluster.ask(at, 12, &request));
+    let has_records = parse(&bytes(&data))[0].base_offset == Offset::ZERO;
+    (has_records, data.aborted_transactions.expect("a list").iter().map(|it| it.first_offset).collect())
+}
+
+#[test]
+fn a_discard_ends_a_transaction_that_only_a_less_compacted_replica_still_has() {
+    let mut cluster = eagerly_compacted();
+    set_broker_config(&mut cluster, 2, "log.cleaner.backoff.ms", "86400000");
+    abort_then_commit(&mut cluster, |_| {});
+    assert_eq!([0, 2].map(|at| keys(&mut cluster, at).contains(&"aborted".to_owned())), [false, true]);
+
+    lose_abort_marker(&mut cluster);
     assert_eq!(discard_in(&mut cluster, 0, "t", 0..100), ErrorCode::NONE);
     cluster.pass(150_000);
     assert!((0..3).all(|at| state(&cluster, at).is_none()));
+    assert_eq!(aborted_on(&mut cluster, 2), (true, vec![Offset::ZERO]));
+}
 
-    let request = FetchRequest { isolation_level: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) };
-    let data = only_fetched(cluster.ask(2, 12, &request));
-    let has_records = parse(&bytes(&data))[0].base_offset == Offset::ZERO;
-    let aborted: Vec<_> = data.aborted_transactions.expect("a list").iter().map(|it| it.first_offset).collect();
-    assert_eq!((has_records, aborted), (true, vec![Offset::ZERO]));
+#[test]
+fn a_backup_does_not_expose_aborted_records_whose_marker_was_discarded() {
+    let (mut cluster, mut backup) = (eagerly_compacted(), None);
+    abort_then_commit(&mut cluster, |cluster| {
+        cluster.stop(2);
+        backup = Some(cluster.members[2].disk.fork());
+        cluster.start(2);
+        cluster.pass(5000);
+    });
+    assert!((0..3).all(|at| !keys(&mut cluster, at).contains(&"aborted".to_owned())));
+    lose_abort_marker(&mut cluster);
+    discard_lost(&mut cluster);
+
+    cluster.stop(2);
+    cluster.members[2].disk = backup.expect("it was taken");
+    cluster.start(2);
+    set_broker_config(&mut cluster, 2, "log.cleaner.backoff.ms", "86400000");
+    cluster.pass(30_000);
+    assert_eq!(keys(&mut cluster, 2), keys(&mut cluster, 0));
 }
