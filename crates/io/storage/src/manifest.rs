@@ -10,6 +10,7 @@
 //! + orders 0 <topic id> <crc>          the directory was created
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
 //! - list:0:orders 0 <crc>              it has no segment list, and its first segment has this offset
+//! - list:?70:orders 0 <crc>            a question mark shows that this offset is unverified
 //! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds` (and `stale`, if set)
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
@@ -68,10 +69,12 @@ pub struct ManifestEntry {
 /// What a log has to know even if its segment list is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListBounds {
-    /// Whether the log has a saved list. Otherwise only `first` is known.
+    /// Whether the log has a saved list. Otherwise only its start is known.
     pub has_list: bool,
     /// A lower bound of the first segment's base offset.
     pub first: Offset,
+    /// Whether the log starts at `first`, and that is not [verified](crate::Log::verified_start).
+    pub is_unverified: bool,
     /// See [`Log::purged`](crate::Log::purged). An estimate would keep a repair from using the other replicas.
     pub purged: Offset,
     /// How often the log was truncated. A list with a lower count is from a backup that may have truncated records.
@@ -82,18 +85,20 @@ pub struct ListBounds {
 
 impl ListBounds {
     pub(crate) fn unlisted(first: Offset) -> Self {
-        Self { has_list: false, first, purged: Offset::ZERO, truncations: 0, stale: None }
+        Self { has_list: false, first, is_unverified: false, purged: Offset::ZERO, truncations: 0, stale: None }
     }
 
     fn parse(text: &str) -> Option<Self> {
+        let (is_unverified, text) = text.strip_prefix('?').map_or((false, text), |numbers| (true, numbers));
         let numbers = text.split(',').map(|word| word.parse().ok()).collect::<Option<Vec<i64>>>()?;
         if let [first] = numbers[..] {
-            return Some(Self::unlisted(Offset(first)));
+            return Some(Self { is_unverified, ..Self::unlisted(Offset(first)) });
         }
         let [first, purged, truncations, ref stale @ ..] = numbers[..] else { return None };
         Some(Self {
             has_list: true,
             first: Offset(first),
+            is_unverified,
             purged: Offset(purged),
             truncations: truncations.try_into().ok()?,
             stale: stale.first_chunk().map(|&[start, end]| (Offset(start), Offset(end))),
@@ -101,11 +106,12 @@ impl ListBounds {
     }
 
     fn to_text(self) -> String {
+        let first = format!("{}{}", if self.is_unverified { "?" } else { "" }, self.first);
         if !self.has_list {
-            return self.first.to_string();
+            return first;
         }
         let stale = self.stale.map(|(start, end)| format!(",{start},{end}")).unwrap_or_default();
-        format!("{},{},{}{stale}", self.first, self.purged, self.truncations)
+        format!("{first},{},{}{stale}", self.purged, self.truncations)
     }
 }
 

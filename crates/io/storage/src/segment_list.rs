@@ -148,11 +148,16 @@ impl Listed {
         let stale = self.stale.as_ref().map(|stale| (stale.start, stale.end));
         is_begun.then_some(ListBounds {
             has_list: true,
-            first: self.first,
             purged: self.purged,
             truncations: self.truncations,
             stale,
+            ..self.unlisted_bounds()
         })
+    }
+
+    /// What the manifest has to record while no list is saved.
+    fn unlisted_bounds(&self) -> ListBounds {
+        ListBounds { is_unverified: self.unverified_start == Some(self.first), ..ListBounds::unlisted(self.first) }
     }
 
     /// Prepares the removal of the segments below `first`.
@@ -556,7 +561,7 @@ impl State {
         }
         match shared.disk.rename(&path(dir, self.deferred), &path(dir, first)) {
             Err(error) if error.is_missing() && shared.list_bounds(&self.partition).is_some_and(|it| !it.has_list) => {
-                return shared.set_list_bounds(&self.partition, Some(ListBounds::unlisted(self.listed.first)));
+                return shared.set_list_bounds(&self.partition, Some(self.listed.unlisted_bounds()));
             }
             Err(error) if error.is_full() => return self.remove_and_save(shared, dir),
             renamed => renamed?,
@@ -568,9 +573,7 @@ impl State {
 
     /// The old file's space is usually enough for the new one. If not, the next start only knows the first offset.
     fn remove_and_save(&mut self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        // Without bounds, the next start knows that the first offset is unverified.
-        let verified = Some(self.listed.first).filter(|first| self.listed.unverified_start != Some(*first));
-        self.remove(shared, dir, verified.map(ListBounds::unlisted))?;
+        self.remove(shared, dir, Some(self.listed.unlisted_bounds()))?;
         let saved = self.save(shared, dir);
         if lacks_space(&saved) { remove_temporary(shared, dir) } else { saved }
     }

@@ -76,7 +76,8 @@ impl Log {
         let purged = bounds.filter(|bounds| bounds.has_list).map_or(cleaned, |bounds| bounds.purged);
         let truncations = bounds.map_or(0, |bounds| bounds.truncations);
         let stale = bounds.and_then(|bounds| bounds.stale).map(|(start, end)| start..end);
-        let listed = Listed { purged, truncations, stale: stale.clone(), ..Listed::default() };
+        let unverified_start = bounds.filter(|bounds| bounds.is_unverified).map(|bounds| bounds.first);
+        let listed = Listed { purged, truncations, unverified_start, stale: stale.clone(), ..Listed::default() };
         let mut expected = Expectation { listed, is_complete: input.expects_list, ..Expectation::default() };
         let oldest = listing.bases.first().copied().unwrap_or_default();
         let Found::List(found) = found else {

@@ -135,11 +135,12 @@ fn a_start_that_an_earlier_release_left_stays_unverified_until_it_moves() {
     run_earlier_release(&node);
     delete_segment(&node, Offset::ZERO);
     unlink(&node, |name| name == FILE_NAME);
-    for _ in 0..2 {
+    for loses_list in [false, true, false] {
         let mut log = node.open(small());
         assert_eq!(log.verified_start(), None);
         sync(&mut log, SyncScope::Checkpoint);
         node.stop(log);
+        unlink(&node, |name| loses_list && name == FILE_NAME);
     }
     let mut log = node.open(small());
     log.advance_start(log.end()).unwrap();
