@@ -201,7 +201,7 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
     let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
     let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
     // A full disk removes the sync mark. The config is then all that shows whether other voters may have joined.
-    let had_peers = disk.synced.valid().map_or(is_empty && config.bootstrap_servers > 1, |mark| mark.has_other_voters);
+    let had_peers = disk.synced.valid().map_or(config.bootstrap_servers > 1, |mark| mark.has_other_voters);
     let has_lost_voters =
         names_only_itself && former_end.is_some() && disk.static_voters == StaticVoters::Unchanged && had_peers;
     let is_alone = knows_nobody || names_only_itself && !has_lost_voters;

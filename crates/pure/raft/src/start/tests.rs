@@ -159,3 +159,13 @@ fn a_gap_is_no_torn_write_if_an_epoch_or_a_snapshot_lies_beyond_the_mark() {
         assert_eq!((mode.recovery.is_none(), mode.repair_until, mode.discards), (is_torn, None, true));
     }
 }
+
+#[test]
+fn a_voter_without_a_sync_mark_asks_its_bootstrap_servers_for_the_lost_voters() {
+    for (bootstrap_servers, is_empty) in [(1, false), (1, true), (3, false), (3, true)] {
+        let disk = DurableState { committed: Valid(LONGER), has_invalid_tail: true, ..DurableState::default() };
+        let (log, config) = replica("1@a:1", is_empty);
+        let mode = decide_start(&disk, &log, &Config { bootstrap_servers, ..config });
+        assert_eq!(mode.ok().and_then(|mode| mode.repair_until), (bootstrap_servers > 1).then_some(LONGER));
+    }
+}
