@@ -96,6 +96,9 @@ pub struct Repair {
     cleaned: Offset,
     /// How far it is purged afterward.
     purged: Offset,
+    /// The end of the discarded offsets of a compacted log, which count as purged. They get no marker for a transaction
+    /// that every replica has compacted away, but a restored backup may still have that transaction.
+    dropped_markers_to: Offset,
     /// The base offset of the active segment, which a replacement cannot go beyond.
     sealed_to: Offset,
     /// The aborted transactions of the segment, if they are known.
@@ -408,6 +411,7 @@ impl Log {
             largest: None,
             cleaned: Offset(i64::MAX),
             purged: self.purged,
+            dropped_markers_to: Offset::ZERO,
             sealed_to: self.segments.last().map_or(self.end, |active| active.base),
             aborted: None,
             cancelled: Arc::default(),

@@ -149,7 +149,8 @@ impl Partition {
         offsets: OffsetRange,
         reports: &[TransactionReport],
     ) -> Result<(), CleanError> {
-        self.lock_log().log.give_up(repair, offsets, reports)
+        let inner = self.lock_log();
+        inner.log.give_up(repair, offsets, reports, inner.role.high_watermark())
     }
 
     /// See [`Log::transaction_report`].

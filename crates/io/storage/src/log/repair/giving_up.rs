@@ -30,6 +30,7 @@ pub(super) struct Discard<'a> {
     pub(super) at: usize,
     /// The first offset that is given up.
     pub(super) start: Offset,
+    high_watermark: Offset,
     pub(super) reports: &'a [TransactionReport],
     /// The transactions that any replica has open at the next gap.
     pub(super) open: OpenTransactions,
@@ -72,6 +73,7 @@ impl Log {
         repair: &mut Repair,
         offsets: OffsetRange,
         reports: &[TransactionReport],
+        high_watermark: Offset,
     ) -> Result<(), CleanError> {
         let at = self.segment_under(repair).ok_or(CleanError::Aborted)?;
         if !self.can_give_up(repair, &offsets) {
@@ -80,7 +82,7 @@ impl Log {
         let first_hole = repair.holes[0].offsets.start;
         let mut open = self.find_open(at, first_hole)?;
         self.each_repaired_header(repair, at, first_hole..offsets.start, |header| track_open(&mut open, header))?;
-        let mut discard = Discard { at, start: offsets.start, reports, open, ..Discard::default() };
+        let mut discard = Discard { at, start: offsets.start, high_watermark, reports, open, ..Discard::default() };
         if self.was_compacted() || reports.iter().any(|report| report.is_compacted) {
             self.trace_compaction(repair, &mut discard)?;
         }
@@ -95,7 +97,7 @@ impl Log {
 
     /// Finds out what compaction has left of the open transactions, and adds those that only other replicas still have.
     fn trace_compaction(&self, repair: &Repair, discard: &mut Discard<'_>) -> Result<(), CleanError> {
-        let Discard { at, start, reports, open, compacted_away, survivors } = discard;
+        let Discard { at, start, reports, open, compacted_away, survivors, .. } = discard;
         let reported = || reports.iter().flat_map(|report| &report.open);
         let Some(from) = open.values().copied().chain(reported().map(|it| it.last_batch)).min() else { return Ok(()) };
         let (cleaned, mut present) = (self.start..self.first_dirty(), OpenTransactions::new());
@@ -191,6 +193,10 @@ impl Log {
     fn fill_gap(&self, repair: &mut Repair, discard: &mut Discard<'_>, offsets: OffsetRange) -> Result<(), CleanError> {
         if offsets.is_empty() {
             return Ok(());
+        }
+        if self.config.compact {
+            // A follower that ends below the purged offset empties its log, which an electable one must never do.
+            repair.dropped_markers_to = offsets.end.min(discard.high_watermark);
         }
         let markers = self.replacement_markers(repair, discard, &offsets)?;
         repair.add(offsets, &markers, UNCHANGED)

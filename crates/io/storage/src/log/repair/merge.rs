@@ -49,7 +49,7 @@ impl Repair {
         self.check_space(0)?;
         let lost_batches = self.lost_batches()?.into_iter().collect();
         let mut writer = GroupWriter::new(self.target.clone(), self.sources.clone(), BUFFER_BYTES);
-        writer.purged = self.purged_afterward();
+        writer.purged = self.purged.max(self.dropped_markers_to).min(self.sealed_to);
         let mut merge = Merge { repair: self, writer: &mut writer, pace, next: self.offsets().start, unsynced: 0 };
         let written = merge.run().and_then(|()| {
             writer.set_aborted(self.aborted.clone().unwrap_or_default())?;
@@ -59,13 +59,6 @@ impl Repair {
             writer.discard();
             if self.cancelled.load(Ordering::Acquire) { CleanError::Aborted } else { error }
         })
-    }
-
-    /// A discard counts as a purge, because it writes no marker for a transaction that every replica has compacted
-    /// away. A restored backup may still have that transaction, and must not be continued with this log.
-    fn purged_afterward(&self) -> Offset {
-        let discarded = self.given_up.iter().map(|offsets| offsets.end).filter(|_| self.target.config.compact);
-        discarded.fold(self.purged, Offset::max).min(self.sealed_to)
     }
 
     /// The producer and first offset of each added transaction that [`write`](Self::write) leaves out.

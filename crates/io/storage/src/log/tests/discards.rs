@@ -82,7 +82,7 @@ fn open_corrupt(replica: Replica, script: &[Step], lost: &OffsetRange) -> Option
 }
 
 /// Lets `fill` complete each repair. Returns `false` if a discard would have to be forced.
-fn repair_with(log: &mut Log, mut fill: impl FnMut(&Log, &mut Repair)) -> bool {
+pub(super) fn repair_with(log: &mut Log, mut fill: impl FnMut(&Log, &mut Repair)) -> bool {
     loop {
         let mut repair = match log.next_repair(Offset::ZERO, NOW).unwrap() {
             NextRepair::Job(repair) => repair,
@@ -144,7 +144,7 @@ proptest! {
             fetch(repair, &theirs, &other);
             for offsets in repair.remaining() {
                 let report = other.transaction_report(&offsets).unwrap();
-                log.give_up(repair, offsets, &[report]).unwrap();
+                log.give_up(repair, offsets, &[report], log.end()).unwrap();
             }
             presumed.extend(repair.presumed_aborted().iter().map(|(producer, _)| producer.0));
         });
@@ -196,7 +196,7 @@ fn a_segment_ends_with_a_batch_after_its_last_offsets_are_discarded() {
     let replica = Replica { compacted_at: None, loses_index: false, loses_snapshots: false };
     let (node, mut log) = open_corrupt(replica, &[(0, None); 12], &(Offset(3)..Offset(5))).unwrap();
     assert!(log.segment_bases().any(|base| base == Offset(5)));
-    repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(5), &[]).unwrap());
+    repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(5), &[], log.end()).unwrap());
     let bases = content(&node, &mut log).batches.into_iter().map(|(offsets, _)| offsets.start.0);
     assert_eq!(bases.take(5).collect::<Vec<_>>(), [0, 1, 2, 4, 5]);
 }
@@ -207,7 +207,7 @@ fn a_replaced_commit_marker_precedes_the_abort_of_the_next_transaction() {
     let script = [(0, None), (1, None), (2, None), (2, commit), (2, None), (2, abort), (0, commit), (1, commit)];
     let replica = Replica { compacted_at: None, loses_index: false, loses_snapshots: false };
     let (node, mut log) = open_corrupt(replica, &script, &(Offset(3)..Offset(7))).unwrap();
-    assert!(repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(7), &[]).unwrap()));
+    assert!(repair_with(&mut log, |log, repair| log.give_up(repair, Offset(3)..Offset(7), &[], log.end()).unwrap()));
     let mut new = Node::new(&FaultDisk::new(2)).open(config());
     content(&node, &mut log).batches.iter().for_each(|(_, bytes)| _ = new.append_as_follower(bytes, NOW).unwrap());
     assert_eq!(listed(&new), []);

@@ -155,7 +155,7 @@ fn fill_holes(log: &mut Log, copy: &Batches, lost: &OffsetRange, gives_up: bool)
             }
         }
         for offsets in repair.remaining().into_iter().filter(|_| gives_up) {
-            log.give_up(&mut repair, offsets, &[]).unwrap();
+            log.give_up(&mut repair, offsets, &[], log.end()).unwrap();
         }
         from = repair.offsets().end;
         if repair.has_progress() {

@@ -369,7 +369,7 @@ fn an_index_does_not_prove_the_commit_of_a_restored_transaction() {
     let NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!("no repair") };
     // From a replica that has compacted the aborted records away.
     let report = crate::TransactionReport { open: Vec::new(), uncommitted: Some(Vec::new()), is_compacted: true };
-    log.give_up(&mut repair, Offset(0)..Offset(16), &[report]).unwrap();
+    log.give_up(&mut repair, Offset(0)..Offset(16), &[report], log.end()).unwrap();
     assert_eq!(repair.presumed_aborted(), [(ProducerId(1), Offset(3)), (ProducerId(2), Offset(4))]);
 }
 
@@ -399,7 +399,7 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
             });
             let mut log = node.open(one_batch_each());
             let crate::NextRepair::Job(mut repair) = log.next_repair(Offset::ZERO, NOW).unwrap() else { panic!() };
-            log.give_up(&mut repair, Offset(2)..Offset(3), &[]).unwrap();
+            log.give_up(&mut repair, Offset(2)..Offset(3), &[], log.end()).unwrap();
             assert_eq!(repair.presumed_aborted(), [(ProducerId(ended), Offset(ended - 1))], "case {case}");
             assert_eq!(repair.ambiguous(), [(ProducerId(other), Offset(other - 1))], "case {case}");
         }
@@ -407,13 +407,15 @@ fn the_only_marker_of_a_discard_goes_to_the_transaction_that_ended_there() {
 }
 
 #[test]
-fn a_discard_in_a_compacted_log_counts_as_a_purge() {
-    for (compact, purged) in [(true, 7), (false, 0)] {
+fn a_discard_in_a_compacted_log_counts_as_a_purge_up_to_the_high_watermark() {
+    for (compact, high_watermark, purged) in [(true, 10, 7), (true, 3, 3), (false, 10, 0)] {
         let config = LogConfig { compact, ..one_batch_each() };
         let mut node = scripted(&FaultDisk::new(1), config);
         unlink(&node, |name| name == format!("{:020}.log", 6));
         let mut log = segment_list::open_replicated(&mut node, config);
-        discard_unless_ambiguous(&mut log);
+        discards::repair_with(&mut log, |log, repair| {
+            log.give_up(repair, Offset(6)..Offset(7), &[], Offset(high_watermark)).unwrap();
+        });
         drop(log);
         assert_eq!(segment_list::open_replicated(&mut node, config).purged_offset(), Offset(purged));
     }
@@ -439,7 +441,7 @@ fn append_script(log: &mut Log, script: &[(i64, Option<ControlRecordType>)]) -> 
 fn discard_unless_ambiguous(log: &mut Log) {
     let mut from = Offset::ZERO;
     while let NextRepair::Job(mut repair) = log.next_repair(from, NOW).unwrap() {
-        repair.remaining().into_iter().for_each(|offsets| log.give_up(&mut repair, offsets, &[]).unwrap());
+        repair.remaining().into_iter().for_each(|offsets| log.give_up(&mut repair, offsets, &[], log.end()).unwrap());
         from = repair.offsets().end;
         if repair.ambiguous().is_empty() && repair.has_progress() {
             assert!(log.begin_repair(&mut repair).unwrap());
