@@ -118,6 +118,17 @@ impl Salvage {
         self.batches.values().map(|(_, end)| *end).max()
     }
 
+    /// Whether an intact batch shows a quorum with several voters.
+    #[must_use]
+    pub fn has_several_voters(&self) -> bool {
+        let batches = self.batches.values().filter_map(|(range, _)| batch_at(&self.bytes, range.start));
+        batches.flat_map(|batch| control_records(&batch).unwrap_or_default()).any(|(_, record)| match record {
+            ControlRecord::LeaderChange { voters, .. } => voters.len() > 1,
+            ControlRecord::KRaftVoters(voters) => voters.iter().count() > 1,
+            _ => false,
+        })
+    }
+
     /// The length of `batches` up to the first one at whose offsets the salvaged log already had a later epoch. That
     /// one is from a former leader's branch, which the salvage cannot continue.
     #[must_use]

@@ -82,6 +82,8 @@ pub struct DurableState {
     pub has_unreadable_tail: bool,
     /// The end of the intact batches after these.
     pub salvage_end: Option<LogEnd>,
+    /// Whether those batches name several voters.
+    pub has_salvaged_voters: bool,
     /// The start of the log, if no intact snapshot has the records before it.
     pub detached_start: Option<Offset>,
     /// The end of the latest intact snapshot.
@@ -200,8 +202,9 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
 
     let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
     let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
-    // A full disk removes the sync mark. The config is then all that shows whether other voters may have joined.
-    let had_peers = disk.synced.valid().map_or(config.bootstrap_servers > 1, |mark| mark.has_other_voters);
+    // A full disk removes the sync mark. The rest of the log then shows the other voters, or else only the config does.
+    let suggests_peers = disk.has_salvaged_voters || is_empty && config.bootstrap_servers > 1;
+    let had_peers = disk.synced.valid().map_or(suggests_peers, |mark| mark.has_other_voters);
     let has_lost_voters =
         names_only_itself && former_end.is_some() && disk.static_voters == StaticVoters::Unchanged && had_peers;
     let is_alone = knows_nobody || names_only_itself && !has_lost_voters;

@@ -108,7 +108,7 @@ impl Inspection {
         state.has_invalid_tail = len < tail.bytes.len();
         state.has_unreadable_tail = tail.read_error.is_some();
         state.snapshot_end = from.1;
-        state.salvage_end = salvage.end();
+        (state.salvage_end, state.has_salvaged_voters) = (salvage.end(), salvage.has_several_voters());
         state.detached_start = Some(tail.offset).filter(|start| *start > from.1);
 
         state.committed.valid().inspect(|(epoch, end)| control.on_committed(*end, *epoch));

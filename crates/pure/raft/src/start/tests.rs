@@ -161,11 +161,14 @@ fn a_gap_is_no_torn_write_if_an_epoch_or_a_snapshot_lies_beyond_the_mark() {
 }
 
 #[test]
-fn a_voter_without_a_sync_mark_asks_its_bootstrap_servers_for_the_lost_voters() {
-    for (bootstrap_servers, is_empty) in [(1, false), (1, true), (3, false), (3, true)] {
-        let disk = DurableState { committed: Valid(LONGER), has_invalid_tail: true, ..DurableState::default() };
+fn a_voter_without_a_sync_mark_waits_for_a_repair_only_if_something_suggests_other_voters() {
+    for (bootstrap_servers, is_empty, has_salvaged_voters, waits) in
+        [(3, true, false, true), (1, true, false, false), (1, false, true, true), (3, false, false, false)]
+    {
+        let committed = Valid(LONGER);
+        let disk = DurableState { committed, has_invalid_tail: true, has_salvaged_voters, ..DurableState::default() };
         let (log, config) = replica("1@a:1", is_empty);
         let mode = decide_start(&disk, &log, &Config { bootstrap_servers, ..config });
-        assert_eq!(mode.ok().and_then(|mode| mode.repair_until), (bootstrap_servers > 1).then_some(LONGER));
+        assert_eq!(mode.ok().and_then(|mode| mode.repair_until), waits.then_some(LONGER));
     }
 }
