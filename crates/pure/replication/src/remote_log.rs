@@ -626,9 +626,15 @@ impl Copies {
         };
         let mut kept_from = start;
         for piece in pieces() {
-            let is_old = retention.ms >= 0 && now.0.saturating_sub(piece.newest.0) > retention.ms;
-            let is_too_much = piece.size > 0 && piece.size <= excess;
-            if piece.offsets.end > until || !(is_old || is_too_much || piece.is_gone) {
+            let is_expired = match piece.content {
+                Content::Records { newest } => {
+                    let is_old = retention.ms >= 0 && now.0.saturating_sub(newest.0) > retention.ms;
+                    is_old || piece.size > 0 && piece.size <= excess
+                }
+                Content::Deleted => true,
+                Content::Unknown => continue,
+            };
+            if piece.offsets.end > until || !is_expired {
                 break;
             }
             excess = excess.saturating_sub(piece.size);
@@ -668,9 +674,17 @@ impl Copies {
 struct Piece {
     offsets: OffsetRange,
     size: u64,
-    newest: Timestamp,
-    /// Whether nobody has it any more: its copies were deleted, but a start that was not saved went back.
-    is_gone: bool,
+    content: Content,
+}
+
+enum Content {
+    Records {
+        newest: Timestamp,
+    },
+    /// Its copies were deleted, but a start that was not saved went back.
+    Deleted,
+    /// No copy is known, as when retention deleted a segment before its upload. It expires with the next records.
+    Unknown,
 }
 
 /// The parts of a log: the copies that serve it, and then the segments that have no copy.
@@ -689,18 +703,23 @@ impl Iterator for Pieces<'_> {
         // Disputed records expire with the newest of their copies.
         let disputed = || self.copies.candidates(self.epochs, at).max_by_key(|serving| serving.copy.newest);
         let piece = if let Some(Serving { copy, until }) = self.copies.serving(self.epochs, at).or_else(disputed) {
-            Piece { offsets: at..until, size: copy.size.into(), newest: copy.newest, is_gone: false }
+            Piece { offsets: at..until, size: copy.size.into(), content: Content::Records { newest: copy.newest } }
         } else if let Some(segment) = self.local.iter().find(|segment| segment.offsets.contains(&at)) {
-            Piece { offsets: at..segment.offsets.end, size: segment.size, newest: segment.newest, is_gone: false }
-        } else {
-            let first = self.local.first().map_or(self.copies.deleted, |first| first.offsets.start);
-            let end = self.copies.deleted.min(first);
-            if end <= at {
-                return None;
+            Piece {
+                offsets: at..segment.offsets.end,
+                size: segment.size,
+                content: Content::Records { newest: segment.newest },
             }
-            let next = self.copies.copies.range((at, Uuid([0; 16]))..).find(|(_, copy)| copy.state == State::Copied);
-            let end = next.map_or(end, |((start, _), _)| end.min(*start));
-            Piece { offsets: at..end, size: 0, newest: Timestamp(i64::MAX), is_gone: true }
+        } else {
+            let mut later = self.copies.copies.range((at.plus(1), Uuid([0; 16]))..);
+            let next_copy = later.find(|(_, copy)| copy.state == State::Copied).map(|((start, _), _)| *start);
+            let next = next_copy.into_iter().chain(self.local.first().map(|first| first.offsets.start)).min();
+            let deleted_to = next.map_or(self.copies.deleted, |next| next.min(self.copies.deleted));
+            if deleted_to > at {
+                Piece { offsets: at..deleted_to, size: 0, content: Content::Deleted }
+            } else {
+                Piece { offsets: at..next?, size: 0, content: Content::Unknown }
+            }
         };
         (piece.offsets.end > at).then(|| {
             self.at = piece.offsets.end;

@@ -123,6 +123,16 @@ fn a_start_that_went_back_passes_what_was_deleted_and_nothing_else() {
 }
 
 #[test]
+fn offsets_without_a_copy_expire_with_the_next_records() {
+    let (copies, local) = (complete(&[(10, 20), (30, 40)]), [segment(50..60)]);
+    let expired = |ms, bytes, now| {
+        copies.expired(EPOCHS, Offset(0), &local, Retention { ms, bytes }, Offset(60), Timestamp(now)).0
+    };
+    assert_eq!([20, 21, 41, NOW.0].map(|now| expired(0, -1, now)), [0, 20, 40, 60]);
+    assert_eq!([300, 200, 100].map(|bytes| expired(-1, bytes, 0)), [0, 20, 40]);
+}
+
+#[test]
 fn records_are_kafkas() {
     let key = (Uuid([9; 16]), 3);
     let records = [
