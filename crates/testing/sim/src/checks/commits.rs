@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use metadata::mirror::Truncation;
 use metadata::topic_name::{REMOTE_LOG_METADATA, SHARE_GROUP_STATE};
 use protocol::{
     records::RecordBatch,
@@ -83,7 +84,8 @@ impl World {
     /// Takes back what an operator has allowed a mirror to truncate, once its leader has done so.
     fn follow_truncation(&mut self, log: usize, partition: &Partition) {
         let (committed, end) = (&self.history.ledger.logs[log], partition.log_end().0);
-        let Some(allowed) = allowed_truncation(partition).filter(|offset| *offset < committed.end()) else { return };
+        let Some(truncation) = allowed_truncation(partition).filter(|it| it.offset.0 < committed.end()) else { return };
+        let allowed = truncation.offset.0;
         // It may not serve yet, as it waits for the remote log metadata.
         let leads = partition.is_leader() && Some(partition.leader_epoch()) >= committed.last_leader_epoch;
         let batch = &committed.record(allowed).batch;
@@ -91,7 +93,11 @@ impl World {
         let epochs = partition.tiering_view().epochs;
         let is_cut = |offset: &i64| (batch.offsets.start..=allowed).contains(offset);
         let new_epoch = epochs.last().filter(|(epoch, _)| *epoch > batch.epoch && batch.epoch != LeaderEpoch::NONE);
-        let cut = Some(end).filter(is_cut).or(new_epoch.map(|(_, start)| start.0).filter(is_cut));
+        // A crash may have interrupted the truncation.
+        let is_partial =
+            (allowed..committed.end()).contains(&end) && committed.record(end).batch.epoch < truncation.leader_epoch;
+        let cut =
+            Some(end).filter(|end| is_cut(end) || is_partial).or(new_epoch.map(|(_, start)| start.0).filter(is_cut));
         if let Some(cut) = cut.filter(|_| leads) {
             self.truncate(log, cut, "committed records truncated for a mirror");
         }
@@ -131,8 +137,8 @@ impl World {
     }
 }
 
-fn allowed_truncation(partition: &Partition) -> Option<i64> {
-    Some(partition.config().topic.mirror.as_ref()?.truncations.get(&partition.index())?.offset.0)
+fn allowed_truncation(partition: &Partition) -> Option<Truncation> {
+    partition.config().topic.mirror.as_ref()?.truncations.get(&partition.index()).copied()
 }
 
 /// The batch of a replica that continues a log.
