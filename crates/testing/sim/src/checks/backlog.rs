@@ -68,6 +68,8 @@ impl World {
         for partition in (0..RECORDS).flat_map(|_| 0..2) {
             self.wait_until("a producer can write", |world| world.produce_backlog(id, partition, &[ErrorCode::NONE]))?;
         }
+        // A disk that was full a moment ago makes its replica withdraw, and that would not return to a full one.
+        self.wait_until("all replicas have the backlog", |world| Ok(world.is_replicated(id)))?;
 
         self.history.a_disk_was_full = true;
         self.hosts.iter_mut().for_each(Host::fill_to_reserve);
@@ -125,6 +127,15 @@ impl World {
         let code = response.responses[0].partition_responses[0].error_code;
         self.note(format_args!("a record for {BACKLOG}-{index} gets {code:?}"));
         Ok(expected.contains(&code))
+    }
+
+    /// Whether every node sees all replicas of a topic in sync.
+    fn is_replicated(&self, id: Uuid) -> bool {
+        self.hosts.iter().filter_map(|host| host.node.as_ref()).all(|node| {
+            let image = node.image();
+            let topic = image.topics.by_id(id);
+            topic.is_some_and(|topic| topic.partitions.values().all(|it| it.isr.len() == it.replicas.len()))
+        })
     }
 
     /// Whether no disk has a file with the complete segments of a partition any more.
