@@ -92,6 +92,10 @@ impl Regions {
         let Some(leader) = world.hosts[host].led(partition) else { return Ok(()) };
         // Reading such a log through its node would show it the corruption, and miss the remote segments.
         let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
+        if committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch())) {
+            // The committed records are its successor's, and need not fit its own log start.
+            return Ok(());
+        }
         let term = Term {
             side,
             partition,
