@@ -65,6 +65,8 @@ struct Replicas {
     /// The log start offset that the cluster's own clients or retention have caused.
     own_start: i64,
     truncations: Vec<Truncation>,
+    /// Whether the leader's log could not be read the last time, so that the records it has acknowledged are unknown.
+    is_unreadable: bool,
 }
 
 #[derive(Debug, Default)]
@@ -164,6 +166,10 @@ impl Ledger {
         self.partitions[partition].sides[side].truncations.push(truncation);
     }
 
+    pub(super) fn note_unreadable(&mut self, term: Term) {
+        self.partitions[term.partition].sides[term.side].is_unreadable = true;
+    }
+
     pub(super) fn allow_deletion(&mut self, side: Side, partition: usize, before: i64) {
         let start = &mut self.partitions[partition].sides[side].own_start;
         *start = before.max(*start);
@@ -183,7 +189,8 @@ impl Ledger {
         value: usize,
     ) -> Result<(), String> {
         self.acknowledged += 1;
-        if self.partitions[partition].was_committed(side, offset, value) {
+        let known = &self.partitions[partition];
+        if known.was_committed(side, offset, value) || known.sides[side].is_unreadable {
             return Ok(());
         }
         Err(format!("{}, {TOPIC}-{partition}: value {value} is acknowledged at {offset}, but not stored", NAMES[side]))

@@ -108,7 +108,10 @@ impl Regions {
         let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
         let stored = match committed.map_or_else(|| self.read(&leader, from), |log| self.read_committed(log, from)) {
             // The node has yet to take the partitions of a failed directory offline.
-            Err(_) if committed.is_none() && world.hosts[host].a_disk_failed => return Ok(()),
+            Err(_) if committed.is_none() && world.hosts[host].a_disk_failed => {
+                self.ledger.note_unreadable(term);
+                return Ok(());
+            }
             stored => stored?,
         };
         let Term { id: (epoch, _), start, high_watermark, end, .. } = term;

@@ -43,6 +43,7 @@ impl Ledger {
     /// `stored` has the leader's records from the offset `from` on, committed or not.
     pub(in crate::mirrors) fn update(&mut self, term: Term, from: i64, stored: &[Stored]) -> Result<(), String> {
         let replicas = &mut self.partitions[term.partition].sides[term.side];
+        replicas.is_unreadable = false;
         let is_newest = replicas.current.term.is_none_or(|(epoch, _)| epoch <= term.id.0);
         let known = replicas.logs.remove(&term.host).filter(|log| log.term == Some(term.id));
         let mut log = known.unwrap_or_else(|| replicas.current.clone());
