@@ -327,6 +327,8 @@ impl Regions {
         let world = self.world(side);
         // A cluster that is refilling a replaced disk cannot survive a second fault.
         if !world.work.needs_calm() {
+            // Several racks do not protect unsynced records from a power failure in all of them.
+            world.history.topics.iter_mut().for_each(|topic| topic.survives_rack_loss &= topic.is_power_loss);
             world.black_out(&Vec::from_iter(0..world.hosts.len()), duration_ns);
             self.count(side, "clusters lost");
         }
