@@ -117,6 +117,8 @@ pub(crate) struct History {
     pub(crate) a_log_lost_its_end: bool,
     /// Whether a full disk has ever had no reserve left either, so that commits may have been refused.
     pub(crate) a_reserve_ran_out: bool,
+    /// Whether a node has ever been paused, so that requests may have timed out.
+    pub(crate) a_node_was_paused: bool,
     /// Whether nodes may lack descriptors, so that requests may be refused.
     pub(crate) files_are_scarce: bool,
     /// Whether the remote store has ever failed, so that old records may have been out of reach.
@@ -207,8 +209,8 @@ impl History {
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers || self.has_mirror => true,
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if self.has_mirror => true,
-            // A sync waits until it can open the directory.
-            ErrorCode::REQUEST_TIMED_OUT if self.files_are_scarce => true,
+            // A sync waits until it can open the directory, or until its process resumes.
+            ErrorCode::REQUEST_TIMED_OUT if self.files_are_scarce || self.a_node_was_paused => true,
             // As in Apache Kafka, a coordinator that cannot write says that it is none.
             ErrorCode::NOT_COORDINATOR if self.a_reserve_ran_out => true,
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => {

@@ -211,6 +211,7 @@ impl World {
         let one = &mut self.hosts[host];
         if one.node.is_some() && !std::mem::replace(&mut one.is_paused, true) {
             self.count("paused processes");
+            self.history.a_node_was_paused = true;
             self.after(for_ns, Event::Resume { host, life: self.hosts[host].life });
         }
     }
