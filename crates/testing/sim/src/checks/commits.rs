@@ -93,12 +93,12 @@ impl World {
         let epochs = partition.tiering_view().epochs;
         let is_cut = |offset: &i64| (batch.offsets.start..=allowed).contains(offset);
         let new_epoch = epochs.last().filter(|(epoch, _)| *epoch > batch.epoch && batch.epoch != LeaderEpoch::NONE);
+        let cut = Some(end).filter(is_cut).or(new_epoch.map(|(_, start)| start.0).filter(is_cut));
         // A crash may have interrupted the truncation.
-        let is_partial =
-            (allowed..committed.end()).contains(&end) && committed.record(end).batch.epoch < truncation.leader_epoch;
-        let cut =
-            Some(end).filter(|end| is_cut(end) || is_partial).or(new_epoch.map(|(_, start)| start.0).filter(is_cut));
-        if let Some(cut) = cut.filter(|_| leads) {
+        let is_partial = |end: &i64| {
+            (allowed..committed.end()).contains(end) && committed.record(*end).batch.epoch < truncation.leader_epoch
+        };
+        if let Some(cut) = cut.or(Some(end).filter(is_partial)).filter(|_| leads) {
             self.truncate(log, cut, "committed records truncated for a mirror");
         }
     }
