@@ -92,16 +92,14 @@ impl Regions {
         let Some(leader) = world.hosts[host].led(partition) else { return Ok(()) };
         // Reading such a log through its node would show it the corruption, and miss the remote segments.
         let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
-        if committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch())) {
-            // The committed records are its successor's, and need not fit its own log start.
-            return Ok(());
-        }
+        // The committed records are those of the newest leader, and only fit its log start.
+        let is_replaced = committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch()));
         let term = Term {
             side,
             partition,
             host,
             id: (leader.leader_epoch(), world.hosts[host].life),
-            start: leader.log_start().0,
+            start: if is_replaced { self.ledger.log(side, partition).start } else { leader.log_start().0 },
             high_watermark: committed.map_or(leader.high_watermark().0, CommittedLog::end),
             end: committed.map_or(leader.log_end().0, CommittedLog::end),
         };
