@@ -72,7 +72,7 @@ impl Plan {
             let is_cleaned = |topic: &Topic| topic.is_compacted() || topic.config("retention.bytes").is_some();
             Mirror {
                 deletes_records: !first.topic(mirrors::TOPIC).is_some_and(is_cleaned) && chance(rng, 25),
-                max_bytes_per_second: chance(rng, 20).then_some(150),
+                max_bytes_per_second: chance(rng, 30).then(|| pick(rng, &[30, 150])),
                 round_trip_ms: pick(rng, &[1, 70]),
                 cluster: cluster("second cluster", &features.for_hosts(hosts), Some(&first)),
             }

@@ -222,7 +222,13 @@ impl Generator<'_> {
             }
             LostEnds => {
                 self.add_backup(at_ms, FaultKind::BackUp, 70);
-                self.add_while_down(at_ms, FaultKind::LoseLogEnds, None);
+                let partition = self.partition(|_, topic| !topic.ledger).filter(|_| self.chance(50));
+                let Some(leader) = partition.map(Target::Leader) else {
+                    return self.add_while_down(at_ms, FaultKind::LoseLogEnds, None);
+                };
+                // After a clean stop of all nodes, the controller has no reason to doubt any replica.
+                self.push(at_ms, FaultKind::LoseLogEnds, Some(leader)).after = Some(RESTART.to_owned());
+                self.push(at_ms, FaultKind::Crash { how: Death::Stop, after_writes: None }, None).for_ms = 1;
             }
             UncleanElections => {
                 if let Some(partition) = self.partition(|_, topic| topic.allows_unclean_elections()) {
