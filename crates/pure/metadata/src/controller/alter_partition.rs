@@ -124,6 +124,10 @@ impl Controller {
         let mut partition = partition.clone();
         if let Some(change) = change.record(topic.id, index) {
             let new_leader = change.leader;
+            if new_leader == NO_LEADER {
+                // It would complete a reassignment to doubted brokers. The leader retries.
+                return Err(AlterPartitionError::IneligibleReplica);
+            }
             partition.change(change.clone()).expect("the change has a valid recovery state");
             records.push(change.into());
             if new_leader != leader && new_leader != NO_LEADER_CHANGE {
