@@ -128,10 +128,13 @@ impl ReplicaManager {
         let image = self.metadata_cache.image();
         let superseded = &image.topics.by_id(topic_id)?.partitions.get(&index)?.superseded_replicas;
         let is_superseded = superseded.contains(&self.metadata_cache.broker_id());
-        let (epoch, offset) = partition.dir()?.log_dir.committed_before(&partition.name(), lost);
+        let (config, committed) =
+            (partition.config(), partition.dir()?.log_dir.committed_before(&partition.name(), lost));
+        // `mirror recover` may have deleted the lost records on the other replicas, while this one was closed.
+        let truncation = config.truncation(index).filter(|it| committed.0 < it.leader_epoch && it.offset < committed.1);
+        let (epoch, offset) = truncation.map_or(committed, |it| (lost.epoch, it.offset));
         let lost_commit = (lost.end < offset && !is_superseded).then_some(LostCommit { epoch, offset });
         let local = LogEnd { lost_commit, ..LogEnd::new(lost.epoch, lost.end) };
-        let config = partition.config();
         let Some((remote, commit)) = config.remote.as_ref().zip(lost_commit) else { return Some(local) };
         // As the leader, this replica would continue after the remote segments, which may have all that it lost.
         let (epoch, offset) = remote.remote_end(key, config.truncation(index))?;
