@@ -6,6 +6,7 @@
 //!
 //! [`FaultDisk::stop_after`]: storage::disk::FaultDisk::stop_after
 
+use broker::node::CloseError;
 use protocol::{sorted::SortedMap, types::Offset};
 
 use crate::{
@@ -42,7 +43,7 @@ impl World {
             match (death, after_writes) {
                 (Death::Stop, Some(writes)) => {
                     one.disk.stop_after(writes);
-                    drop(one.stop(self.time_ns));
+                    drop(self.stop(host));
                     self.die(host, Death::Kill);
                 }
                 (_, Some(writes)) => {
@@ -62,13 +63,18 @@ impl World {
     /// Ends a node at once.
     pub(crate) fn end(&mut self, host: usize, death: Death) -> Result<(), Violation> {
         if death == Death::Stop
-            && let Err(error) = self.hosts[host].stop(self.time_ns)
+            && let Err(error) = self.stop(host)
             && !self.hosts[host].may_be_cut_short()
         {
             return Err(Check::Node.fails(format_args!("host {host}: a clean stop failed: {error}")));
         }
         self.die(host, death);
         Ok(())
+    }
+
+    fn stop(&mut self, host: usize) -> Result<(), CloseError> {
+        self.follow_last_retention(host);
+        self.hosts[host].stop(self.time_ns)
     }
 
     /// A controlled shutdown: the node stops once the controller has moved its partitions.
