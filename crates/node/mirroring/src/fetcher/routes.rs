@@ -24,6 +24,9 @@ const MAX_AGE_MS: u64 = 30_000;
 /// A broker may not know a new topic yet.
 const MISSING_GRACE_MS: u64 = 3_000;
 
+/// How long a leader epoch rules out lower ones. A source that is restored from a backup has lower epochs for good.
+const EPOCH_MEMORY_MS: u64 = 300_000;
+
 /// Earlier versions may have stale leader epochs (KAFKA-9212).
 const FIRST_VERSION_WITH_EPOCHS: i16 = 9;
 
@@ -51,6 +54,8 @@ struct Topic {
     missing_since: Option<Monotonic>,
     /// The first ID that the source reported, until the topic's state has one.
     first_id: Option<Uuid>,
+    /// The highest leader epoch of each partition, and when the source last reported it.
+    epochs: SortedMap<i32, (LeaderEpoch, Monotonic)>,
 }
 
 /// Topics are identified by their local IDs.
@@ -193,17 +198,50 @@ impl Topic {
                 (Some(partition), _) if partition.leader_id.0 < 0 => {
                     Err(unreachable("the partition has no leader at the source"))
                 }
-                (Some(partition), _) => Ok(Route {
-                    leader: partition.leader_id,
-                    epoch: if has_epochs { partition.leader_epoch } else { LeaderEpoch::NONE },
-                    topic_id: source_id.unwrap_or(Uuid::ZERO),
-                }),
+                (Some(partition), _) => {
+                    let epoch = if has_epochs { partition.leader_epoch } else { LeaderEpoch::NONE };
+                    let route = Route { leader: partition.leader_id, epoch, topic_id: source_id.unwrap_or(Uuid::ZERO) };
+                    self.check_epoch(key.1, epoch, now).map(|()| route)
+                }
             };
             routed.push((key, outcome.map_or_else(Routed::Nowhere, Routed::To)));
         }
+    }
+
+    /// Rejects a replaced leader (KIP-320). Its log may be shorter than the mirror's, which looks like a divergence.
+    fn check_epoch(&mut self, partition: i32, epoch: LeaderEpoch, now: Monotonic) -> Result<(), MirrorFault> {
+        if epoch == LeaderEpoch::NONE {
+            return Ok(());
+        }
+        if let Some((known, at)) = self.epochs.get(&partition)
+            && epoch < *known
+            && now < at.plus_ms(EPOCH_MEMORY_MS)
+        {
+            return Err(unreachable(&format!("the source's metadata is stale: leader epoch {epoch} precedes {known}")));
+        }
+        self.epochs.insert(partition, (epoch, now));
+        Ok(())
     }
 }
 
 pub(super) fn unreachable(detail: &str) -> MirrorFault {
     MirrorFault { kind: MirrorFaultKind::Unreachable, detail: detail.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_leader_epoch_is_rejected_until_the_higher_one_has_not_been_reported_for_long() {
+        let mut topic = Topic::default();
+        let mut accepts = |partition, epoch, ms| {
+            topic.check_epoch(partition, LeaderEpoch(epoch), Monotonic::default().plus_ms(ms)).is_ok()
+        };
+        assert!(accepts(0, 2, 0) && accepts(1, 1, 0) && accepts(0, -1, 0));
+        assert!(!accepts(0, 1, 0));
+        assert!(accepts(0, 2, 1000));
+        assert!(!accepts(0, 1, EPOCH_MEMORY_MS));
+        assert!(accepts(0, 1, EPOCH_MEMORY_MS + 1000));
+    }
 }
