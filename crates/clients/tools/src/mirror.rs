@@ -58,6 +58,8 @@ pub enum MirrorGuard {
     BlocksRecopy { mirror: String, topic: String },
     #[error("group '{0}' has members, and its offsets have to be lowered")]
     ActiveGroup(String),
+    #[error("an open transaction has committed offsets of group '{0}', which may have to be lowered")]
+    UnstableOffsets(String),
     #[error("some groups cannot be listed, and their offsets may have to be lowered")]
     HiddenGroups,
 }
@@ -87,6 +89,9 @@ impl Guard for MirrorGuard {
                 "recover it too, or keep it as it is with `milena mirror stop {mirror} --force --topics {topic}`"
             ),
             Self::ActiveGroup(_) => "stop its consumers, and try again".into(),
+            Self::UnstableOffsets(_) => {
+                "find it with `milena transaction list`, and try again once it has ended".into()
+            }
             Self::HiddenGroups => {
                 "run this as a user who may describe all groups, once `milena cluster describe` is healthy".into()
             }

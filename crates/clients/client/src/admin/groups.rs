@@ -123,6 +123,19 @@ impl Admin {
         Ok(committed_offsets(&self.cluster, group, partitions, Stability::Any).await??)
     }
 
+    /// The offsets of these partitions, once the commits that the coordinator has accepted are replicated.
+    ///
+    /// # Errors
+    /// There was no response, or the request was rejected: with UNSTABLE_OFFSET_COMMIT if an open transaction has
+    /// committed one of the offsets.
+    pub async fn stable_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<SortedMap<TopicPartition, CommittedOffset>, AdminError> {
+        Ok(committed_offsets(&self.cluster, group, Some(partitions), Stability::Stable).await??)
+    }
+
     /// Sets the offsets of a group that has no members.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 use client::{
     Admin,
+    admin::AdminError,
     cluster::{ClusterError, Node},
 };
 use protocol::{
@@ -49,6 +50,22 @@ async fn first_undecided(admin: &Admin, Cut { partition, from, .. }: &Cut) -> Re
     }
 }
 
+/// A commit that is still in progress would otherwise take effect after the truncation, and skip records.
+async fn stable_offsets(admin: &Admin, group: &str, cuts: &[Cut]) -> Result<Vec<(TopicPartition, Offset)>, Error> {
+    let partitions: Vec<_> = cuts.iter().map(|cut| cut.partition.clone()).collect();
+    match admin.stable_offsets(group, &partitions).await {
+        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UNSTABLE_OFFSET_COMMIT => {
+            Err(MirrorGuard::UnstableOffsets(group.to_owned()).into())
+        }
+        offsets => Ok(offsets.about(Resource::group(group))?.into_iter().map(|(at, it)| (at, it.offset)).collect()),
+    }
+}
+
+async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<(TopicPartition, Offset)>, Error> {
+    let positions = admin.group_offsets(group, true).await.about(Resource::group(group))?.positions;
+    Ok(positions.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
+}
+
 pub(super) async fn groups_to_lower(admin: &Admin, cuts: &[Cut]) -> Result<Vec<LoweredGroup>, Error> {
     if cuts.is_empty() {
         return Ok(Vec::new());
@@ -66,9 +83,12 @@ pub(super) async fn groups_to_lower(admin: &Admin, cuts: &[Cut]) -> Result<Vec<L
     let mut lowered = Vec::new();
     for group in groups.items {
         let is_share = group.protocol_type == "share";
-        let positions = admin.group_offsets(&group.id, is_share).await.about(Resource::group(&*group.id))?.positions;
-        let beyond = positions.into_iter().filter_map(|(partition, position)| {
-            let limit = *limits.get(&partition).filter(|limit| position.offset > **limit)?;
+        let positions = match is_share {
+            true => share_offsets(admin, &group.id).await?,
+            false => stable_offsets(admin, &group.id, cuts).await?,
+        };
+        let beyond = positions.into_iter().filter_map(|(partition, offset)| {
+            let limit = *limits.get(&partition).filter(|limit| offset > **limit)?;
             Some((partition, limit))
         });
         let offsets = beyond.collect::<SortedMap<_, _>>();

@@ -27,9 +27,10 @@ const PACE_NS: u64 = 1500 * MS;
 const OFFSET_FETCH: i16 = 7;
 const OFFSET_COMMIT: i16 = 8;
 
+/// Like `read_committed` consumers and `milena mirror recover`, it asks for a stable offset.
 pub(super) fn fetch_offset(side: Side, partition: usize) -> Action {
-    let topic = OffsetFetchRequestTopic { name: TOPIC.into(), partition_indexes: vec![partition as i32] };
-    let request = OffsetFetchRequest { group_id: GROUP.into(), topics: Some(vec![topic]), ..Default::default() };
+    let topics = Some(vec![OffsetFetchRequestTopic { name: TOPIC.into(), partition_indexes: vec![partition as i32] }]);
+    let request = OffsetFetchRequest { group_id: GROUP.into(), topics, require_stable: true, ..Default::default() };
     Action::send(side, Target::GroupCoordinator, &request, OFFSET_FETCH)
 }
 
