@@ -5,7 +5,7 @@ use protocol::records::ControlRecordType;
 
 use super::*;
 
-fn transactional(producer: i64, sequence: i32) -> Vec<u8> {
+pub(super) fn transactional(producer: i64, sequence: i32) -> Vec<u8> {
     transactional_in(ProducerEpoch(0), producer, sequence)
 }
 

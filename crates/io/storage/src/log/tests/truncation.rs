@@ -1,6 +1,11 @@
 //! Cuts logs as a follower does, also without disk space or descriptors.
 
-use super::*;
+use protocol::records::ControlRecordType;
+
+use super::{
+    transactions::{marker, transactional},
+    *,
+};
 use crate::scan::{Flaw, chain::Hole};
 
 #[test]
@@ -198,6 +203,25 @@ fn a_truncation_that_runs_out_of_space_at_any_step_can_be_repeated() {
         assert_eq!((log.end(), log.damage().len()), (Offset(10), 0), "after {changes} changes");
     }
     assert!(suspensions > 0);
+}
+
+#[test]
+fn a_suspended_log_remembers_which_markers_are_unreplicated() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(small());
+    append(&mut log, &transactional(1, 0)).unwrap();
+    append(&mut log, &marker(1, ControlRecordType::Commit)).unwrap();
+    // The snapshots of later segments cover the marker, so recovery does not read it again.
+    (0..40).for_each(|_| _ = append(&mut log, &batch(2)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+
+    log.interrupted(&DiskError::new("write", Path::new("/"), std::io::ErrorKind::StorageFull));
+    assert!(log.is_suspended());
+    node.dir.as_ref().unwrap().reopen_log(&mut log, true, NOW).unwrap();
+    assert_eq!(log.last_stable_offset(Offset(1)), Offset(0));
+    assert_eq!(log.last_stable_offset(Offset(2)), Offset(2));
 }
 
 #[test]
