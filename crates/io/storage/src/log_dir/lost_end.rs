@@ -38,10 +38,15 @@ impl LogDir {
     #[must_use]
     pub fn committed_before(&self, partition: &TopicPartition, lost: LostEnd) -> (LeaderEpoch, Offset) {
         let end = self.checkpoint(Checkpoint::HighWatermark, partition).unwrap_or_default().min(lost.expected);
+        (self.epoch_before(partition, end), end)
+    }
+
+    /// The leader epoch of the record before `end` according to the manifest, or -1.
+    #[must_use]
+    pub fn epoch_before(&self, partition: &TopicPartition, end: Offset) -> LeaderEpoch {
         let is_synced = self.checkpoint(Checkpoint::RecoveryPoint, partition) >= Some(end);
         let history = self.shared.epoch_history(partition).filter(|_| is_synced);
-        let epoch = history.and_then(|history| history.exact_epoch_of(end.plus(-1)));
-        (epoch.unwrap_or(LeaderEpoch::NONE), end)
+        history.and_then(|history| history.exact_epoch_of(end.plus(-1))).unwrap_or(LeaderEpoch::NONE)
     }
 
     /// Lets a log open at its real end.

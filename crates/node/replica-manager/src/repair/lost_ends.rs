@@ -128,11 +128,13 @@ impl ReplicaManager {
         let image = self.metadata_cache.image();
         let superseded = &image.topics.by_id(topic_id)?.partitions.get(&index)?.superseded_replicas;
         let is_superseded = superseded.contains(&self.metadata_cache.broker_id());
-        let (config, committed) =
-            (partition.config(), partition.dir()?.log_dir.committed_before(&partition.name(), lost));
+        let (config, dir, name) = (partition.config(), partition.dir()?, partition.name());
+        let (epoch, offset) = dir.log_dir.committed_before(&name, lost);
         // `mirror recover` may have deleted the lost records on the other replicas, while this one was closed.
-        let truncation = config.truncation(index).filter(|it| committed.0 < it.leader_epoch && it.offset < committed.1);
-        let (epoch, offset) = truncation.map_or(committed, |it| (lost.epoch, it.offset));
+        let (epoch, offset) = match config.truncation(index).filter(|it| it.surely_shortens(epoch, offset)) {
+            Some(truncation) => (dir.log_dir.epoch_before(&name, truncation.offset), truncation.offset),
+            None => (epoch, offset),
+        };
         let lost_commit = (lost.end < offset && !is_superseded).then_some(LostCommit { epoch, offset });
         let local = LogEnd { lost_commit, ..LogEnd::new(lost.epoch, lost.end) };
         let Some((remote, commit)) = config.remote.as_ref().zip(lost_commit) else { return Some(local) };

@@ -56,6 +56,15 @@ pub struct Truncation {
     pub leader_epoch: LeaderEpoch,
 }
 
+impl Truncation {
+    /// Whether it deletes the end of a log whose last record has `epoch`, and precedes `end`. An unknown epoch proves
+    /// nothing: the records may have been written after the truncation.
+    #[must_use]
+    pub fn surely_shortens(self, epoch: LeaderEpoch, end: Offset) -> bool {
+        (LeaderEpoch(0)..self.leader_epoch).contains(&epoch) && self.offset < end
+    }
+}
+
 /// A topic's membership in a mirror.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMirror {
@@ -173,5 +182,13 @@ mod tests {
         {
             assert_eq!(invalid.parse::<TopicMirror>(), Err(ParseTopicMirrorError), "{invalid}");
         }
+    }
+
+    #[test]
+    fn a_truncation_shortens_only_logs_that_are_known_to_predate_it() {
+        let truncation = Truncation { offset: Offset(100), leader_epoch: LeaderEpoch(3) };
+        let shortens = |epoch, end| truncation.surely_shortens(LeaderEpoch(epoch), Offset(end));
+        assert!(shortens(0, 101) && shortens(2, 1000));
+        assert!(!shortens(2, 100) && !shortens(3, 1000) && !shortens(-1, 1000));
     }
 }
