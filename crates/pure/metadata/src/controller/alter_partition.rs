@@ -21,7 +21,7 @@ use protocol::{
 use super::{
     Controller, Outcome,
     brokers::StaleBrokerEpoch,
-    partition_change::{NO_LEADER, NO_LEADER_CHANGE, PartitionChange},
+    partition_change::{Election, NO_LEADER, NO_LEADER_CHANGE, PartitionChange},
 };
 use crate::{
     MetadataRecord,
@@ -119,6 +119,8 @@ impl Controller {
             isr: wanted.isr.iter().map(|member| member.broker_id).collect(),
             recovery: wanted.recovery,
             is_leaders_wish: true,
+            // A live leader never has to give way to a replica that is out of sync.
+            election: Election::Online,
             ..PartitionChange::new(self.image(), partition, self.election_configs(topic))
         };
         let mut partition = partition.clone();

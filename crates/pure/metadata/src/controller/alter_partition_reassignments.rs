@@ -36,7 +36,9 @@ use protocol::{
 };
 
 use super::{
-    Controller, Outcome, create_partitions::AssignmentError, partition_change::PartitionChange,
+    Controller, Outcome,
+    create_partitions::AssignmentError,
+    partition_change::{NO_LEADER, PartitionChange},
     unclean_recovery::is_isr_in_doubt,
 };
 use crate::{
@@ -104,6 +106,14 @@ pub enum ReassignmentError {
         /// The partition.
         partition: i32,
     },
+    /// It would complete at once, and take the partition offline.
+    #[error("None of the new in-sync replicas of {name}-{partition} can lead at the moment. Try again shortly.")]
+    NoLeader {
+        /// The topic.
+        name: String,
+        /// The partition.
+        partition: i32,
+    },
     /// The partition cannot have these brokers.
     #[error("{0}")]
     Assignment(AssignmentError),
@@ -130,9 +140,11 @@ impl ReassignmentError {
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::NotInProgress => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
             Self::Factor { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
-            Self::Assignment(_) | Self::UncleanRevert { .. } | Self::TooFewCopies { .. } | Self::TooFewRacks { .. } => {
-                ErrorCode::INVALID_REPLICA_ASSIGNMENT
-            }
+            Self::Assignment(_)
+            | Self::NoLeader { .. }
+            | Self::UncleanRevert { .. }
+            | Self::TooFewCopies { .. }
+            | Self::TooFewRacks { .. } => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         }
     }
 }
@@ -207,7 +219,12 @@ impl Controller {
                 self.begin(topic, partition, replicas)
             }
         };
-        Ok(change.record(topic.id, index).map(MetadataRecord::from))
+        let record = change.record(topic.id, index);
+        let loses_leader = partition.leader.is_some() && record.as_ref().is_some_and(|it| it.leader == NO_LEADER);
+        if loses_leader && wanted.replicas.is_some() {
+            return Err(ReassignmentError::NoLeader { name: topic.name.to_string(), partition: index });
+        }
+        Ok(record.map(MetadataRecord::from))
     }
 
     /// Adds the new replicas of a partition to the present ones.

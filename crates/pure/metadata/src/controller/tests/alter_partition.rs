@@ -192,25 +192,3 @@ fn the_change_that_ends_a_reassignment_may_take_the_leader_with_it() {
     assert!(partition.removing_replicas.is_empty() && partition.adding_replicas.is_empty());
     assert_eq!(partition.directories, [Uuid([0xd3; 16]), Uuid([0xd2; 16])]);
 }
-
-#[test]
-fn a_reassignment_does_not_complete_while_all_its_replicas_are_doubted() {
-    let mut world = world();
-    let moving = PartitionChangeRecord {
-        replicas: Some(ids(&[3, 1])),
-        directories: Some([0xd3, 0xd1].map(|directory| Uuid([directory; 16])).to_vec()),
-        removing_replicas: Some(ids(&[1])),
-        adding_replicas: Some(ids(&[3])),
-        isr: Some(ids(&[1])),
-        ..Default::default()
-    };
-    world.change("t", 0, moving);
-    world.controller.note_refusing(BrokerId(3), true);
-    let grow = wish(&world, &[1, 3]);
-    assert_eq!(alter(&mut world, 1, grow.clone()).error_code, ErrorCode::INELIGIBLE_REPLICA);
-    assert_eq!(world.partition("t", 0).leader, Some(BrokerId(1)));
-
-    world.controller.note_refusing(BrokerId(3), false);
-    assert_eq!(alter(&mut world, 1, grow).error_code, ErrorCode::NEW_LEADER_ELECTED);
-    assert_eq!(world.partition("t", 0).leader, Some(BrokerId(3)));
-}

@@ -252,3 +252,31 @@ fn reassignments_are_listed_while_they_are_under_way() {
     assert_eq!(count(&world, &[("t", &[0, 0, 1]), ("u", &[0]), ("v", &[0])]), 1);
     assert_eq!(count(&world, &[("t", &[1])]), 0);
 }
+
+#[test]
+fn the_leader_stays_while_all_new_in_sync_replicas_are_doubted() {
+    for allows_unclean in ["false", "true"] {
+        let mut world = world(&[1, 2]);
+        world.set("t", "unclean.leader.election.enable", allows_unclean);
+        agree(&mut world, &[1]);
+        assert_eq!(reassign(&mut world, Some(&[2, 3]), false), ErrorCode::NONE);
+        world.controller.note_refusing(BrokerId(3), true);
+        let waiting = agree(&mut world, &[1, 3]);
+        assert_eq!((waiting.leader, waiting.isr), (Some(BrokerId(1)), ids(&[1])), "{allows_unclean}");
+
+        world.controller.note_refusing(BrokerId(3), false);
+        let moved = agree(&mut world, &[1, 3]);
+        assert_eq!((moved.leader, moved.replicas), (Some(BrokerId(3)), ids(&[2, 3])), "{allows_unclean}");
+    }
+}
+
+#[test]
+fn a_reassignment_that_would_leave_only_a_doubted_replica_is_rejected() {
+    let mut world = world(&[1, 2]);
+    world.controller.note_refusing(BrokerId(2), true);
+    assert_eq!(agree(&mut world, &[1, 2]).isr, ids(&[1, 2]));
+    assert_eq!(reassign(&mut world, Some(&[2]), true), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    world.controller.note_refusing(BrokerId(2), false);
+    assert_eq!(reassign(&mut world, Some(&[2]), true), ErrorCode::NONE);
+    assert_eq!(world.partition("t", 0).leader, Some(BrokerId(2)));
+}
