@@ -56,6 +56,8 @@ struct Topic {
     first_id: Option<Uuid>,
     /// The highest leader epoch of each partition, and when the source last reported it.
     epochs: SortedMap<i32, (LeaderEpoch, Monotonic)>,
+    /// Whether the current response has a lower one.
+    is_stale: bool,
 }
 
 /// Topics are identified by their local IDs.
@@ -144,19 +146,26 @@ impl Routes {
         }
         let listed = response.iter().flat_map(|response| &response.topics);
         let listed: SortedMap<_, _> = listed.filter_map(|it| Some((it.name.as_ref()?.as_bytes(), it))).collect();
-        let mut routed = Vec::new();
+        let (mut routed, mut is_stale) = (Vec::new(), false);
         for id in ids {
             let Some((_, first)) = slots.of_topic(id).next() else { continue };
             self.refresh(id, now.plus_ms(if response.is_ok() { MAX_AGE_MS } else { RETRY_MS }));
             let found = listed.get(first.tracked.partition.topic().as_bytes()).copied();
             match &response {
-                Ok(_) => self.topics.entry(id).or_default().route(id, found, has_epochs, slots, now, &mut routed),
+                Ok(_) => {
+                    let topic = self.topics.entry(id).or_default();
+                    topic.route(id, found, has_epochs, slots, now, &mut routed);
+                    is_stale |= std::mem::take(&mut topic.is_stale);
+                }
                 Err(fault) => {
                     let is_final = fault.kind == MirrorFaultKind::ClusterChanged;
                     let outcome = if is_final { Routed::Nowhere } else { Routed::Unknown };
                     routed.extend(slots.of_topic(id).map(|(key, _)| (key, outcome(fault.clone()))));
                 }
             }
+        }
+        if is_stale {
+            client.disconnect(Target::Any);
         }
         routed
     }
@@ -217,6 +226,7 @@ impl Topic {
             && epoch < *known
             && now < at.plus_ms(EPOCH_MEMORY_MS)
         {
+            self.is_stale = true;
             return Err(unreachable(&format!("the source's metadata is stale: leader epoch {epoch} precedes {known}")));
         }
         self.epochs.insert(partition, (epoch, now));
