@@ -24,7 +24,7 @@ const MAX_AGE_MS: u64 = 30_000;
 /// A broker may not know a new topic yet.
 const MISSING_GRACE_MS: u64 = 3_000;
 
-/// How long a leader epoch rules out lower ones. A source that is restored from a backup has lower epochs for good.
+/// How long a leader epoch rules out lower ones. The epochs of a source that is restored from a backup stay lower.
 const EPOCH_MEMORY_MS: u64 = 300_000;
 
 /// Earlier versions may have stale leader epochs (KAFKA-9212).
