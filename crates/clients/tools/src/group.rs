@@ -78,6 +78,11 @@ pub async fn list(admin: &Admin) -> Result<GroupList, AdminError> {
     with_gaps(admin, admin.list_groups().await?, Vec::new()).await
 }
 
+/// The same once the pending offset commits are replicated, since the first one creates its group.
+pub(crate) async fn list_stable(admin: &Admin) -> Result<GroupList, AdminError> {
+    with_gaps(admin, admin.list_stable_groups().await?, Vec::new()).await
+}
+
 /// The groups of the coordinators that answer.
 pub async fn list_reachable(admin: &Admin) -> Result<GroupList, AdminError> {
     let mut unanswered = Vec::new();

@@ -93,9 +93,26 @@ impl Admin {
         &self,
         silent: impl FnMut(BrokerId, AdminError) -> Result<(), AdminError>,
     ) -> Result<Vec<GroupListing>, AdminError> {
+        self.list_groups_by(&ListGroupsRequest::default(), silent).await
+    }
+
+    /// Like [`list_groups`](Self::list_groups), with the groups whose first offset commit is still being replicated.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn list_stable_groups(&self) -> Result<Vec<GroupListing>, AdminError> {
+        let request = ListGroupsRequest { require_stable: true, ..Default::default() };
+        self.list_groups_by(&request, |_, error| Err(error)).await
+    }
+
+    async fn list_groups_by(
+        &self,
+        request: &ListGroupsRequest<'_>,
+        silent: impl FnMut(BrokerId, AdminError) -> Result<(), AdminError>,
+    ) -> Result<Vec<GroupListing>, AdminError> {
         let ask = async |connection: Connection| {
             let version = connection.version::<ListGroupsRequest<'_>>()?;
-            let answer = connection.call_at(&ListGroupsRequest::default(), version, FAILOVER_TIMEOUT).await?;
+            let answer = connection.call_at(request, version, FAILOVER_TIMEOUT).await?;
             let response = answer.read::<ListGroupsRequest<'_>>()?;
             let listed = response.groups.iter().map(|group| GroupListing {
                 id: owned(&group.group_id),

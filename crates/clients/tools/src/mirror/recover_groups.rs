@@ -76,7 +76,7 @@ pub(super) async fn groups_to_lower(admin: &Admin, cuts: &[Cut]) -> Result<Vec<L
             first_undecided(admin, cut).await.requires([RequiredAcl::topic(Operation::Read, &cut.partition.topic)])?;
         limits.insert(&cut.partition, limit);
     }
-    let groups = group::list(admin).await?;
+    let groups = group::list_stable(admin).await?;
     if groups.may_be_incomplete() {
         return Err(MirrorGuard::HiddenGroups.into());
     }

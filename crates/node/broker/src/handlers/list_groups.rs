@@ -21,13 +21,15 @@ pub(crate) fn handle(
     request: ListGroupsRequest<'_>,
     now: Now,
 ) -> Reply<ListGroupsResponse<'static>> {
+    let require_stable = request.require_stable;
     let pending = node.coordinators.groups.submit_to_all(cx.into(), &Body::ListGroups(request), now);
-    Gather::reply(pending, |responses| {
+    Gather::reply(pending, move |responses| {
         let mut merged = ListGroupsResponse::default();
         for response in responses {
             match response {
                 Response::ListGroups(Ok(groups)) => merged.groups.extend(groups),
-                Response::ListGroups(Err(ErrorCode::NOT_COORDINATOR)) => {}
+                // A stable list has waited, so the partition may have moved to a broker that has already responded.
+                Response::ListGroups(Err(ErrorCode::NOT_COORDINATOR)) if !require_stable => {}
                 Response::ListGroups(Err(error_code)) => {
                     return ListGroupsResponse { error_code, ..ListGroupsResponse::default() };
                 }

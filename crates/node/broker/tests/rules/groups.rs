@@ -394,6 +394,7 @@ fn groups_are_listed_by_state_and_type() {
         let request = ListGroupsRequest {
             states_filter: states.iter().map(|state| (*state).into()).collect(),
             types_filter: types.iter().map(|kind| (*kind).into()).collect(),
+            require_stable: false,
         };
         let response = node.ask(5, &request);
         assert_eq!(response.error_code, ErrorCode::NONE);

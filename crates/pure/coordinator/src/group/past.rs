@@ -11,6 +11,7 @@ use std::sync::Arc;
 use protocol::{
     DecodeError,
     codec::{self, Message},
+    messages::list_groups::ListGroupsRequest,
     stored::{
         groups::{LegacyOffsetCommitKey, OffsetCommitKey},
         split_prefix,
@@ -67,13 +68,13 @@ impl Before {
 }
 
 impl Body<'_> {
-    /// Whether it only reads the committed state. A request for stable offsets waits for everything that may still
-    /// change them.
+    /// Whether it only reads the committed state. A request for stable offsets or groups waits for everything that may
+    /// still change them.
     pub(super) const fn asks_for_committed(&self) -> bool {
         matches!(
             self,
             Self::OffsetFetch { require_stable: false, .. }
-                | Self::ListGroups(_)
+                | Self::ListGroups(ListGroupsRequest { require_stable: false, .. })
                 | Self::DescribeGroups(_)
                 | Self::ConsumerGroupDescribe(_)
                 | Self::ShareGroupDescribe(_)

@@ -450,6 +450,7 @@ impl Bench {
         let request = ListGroupsRequest {
             states_filter: states.iter().map(|state| (*state).into()).collect(),
             types_filter: types.iter().map(|group_type| (*group_type).into()).collect(),
+            require_stable: false,
         };
         let Response::ListGroups(groups) = self.ask(5, Body::ListGroups(request)) else { panic!() };
         let show = |group: ListedGroup<'_>| format!("{} {} {}", group.group_id, group.group_state, group.group_type);

@@ -14,6 +14,9 @@ pub struct ListGroupsRequest<'a> {
     /// The kinds of groups to return, by name; empty for all.
     #[field(versions = "5+")]
     pub types_filter: Vec<Str<'a>>,
+    /// Milena only: whether to wait for pending writes, which may create a group.
+    #[field(versions = "3+", tag = 20000, ignorable)]
+    pub require_stable: bool,
 }
 
 /// The answer to [`ListGroupsRequest`].

@@ -63,3 +63,15 @@ fn a_member_waits_for_the_offsets_of_the_one_before_and_hears_an_error_that_old_
     let Some(Response::OffsetFetch(group)) = bench.answers.remove(&late) else { panic!("it has waited long enough") };
     assert_eq!(group.error_code, ErrorCode::NOT_COORDINATOR);
 }
+
+#[test]
+fn a_stable_list_waits_for_the_first_commit_of_a_new_group() {
+    let mut bench = Bench::new();
+    bench.is_stalled = true;
+    bench.send(9, Body::OffsetCommit(Commit::default().request()));
+    let list = bench.send(5, Body::ListGroups(ListGroupsRequest { require_stable: true, ..Default::default() }));
+    assert!(!bench.answers.contains_key(&list));
+    bench.commit_all();
+    let Some(Response::ListGroups(groups)) = bench.answers.remove(&list) else { panic!("it is committed") };
+    assert_eq!(groups.len(), 1);
+}
