@@ -105,7 +105,15 @@ groups:
           summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} is offline"
           runbook: docs/guides/troubleshooting.md#failed-or-hung-disk
 
-      # A leader with a hung disk keeps leading, and still passes /health.
+      # A broker reports this only after several seconds, and an intermittent fault must alert too.
+      - alert: MilenaBrokerImpaired
+        expr: max_over_time(milena_broker_impaired[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Broker {{ $labels.instance }} is running but cannot work: {{ $labels.cause }}"
+          runbook: docs/guides/troubleshooting.md#impaired-broker
+
+      # This also covers a single node, and a stall that affects only some files.
       - alert: MilenaDiskStalled
         expr: milena_log_stalled_partitions > 0
         for: 2m

@@ -139,6 +139,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: milena_broker_impaired{job="milena", instance="one", cause="unreachable"}
+        values: 0x19 1 0x19
+      - series: milena_broker_impaired{job="milena", instance="one", cause="stalled_log_dir"}
+        values: 0x40
+    alert_rule_test:
+      - {alertname: MilenaBrokerImpaired, eval_time: 19m, exp_alerts: []}
+      - alertname: MilenaBrokerImpaired
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: milena, instance: one, cause: unreachable}
+            exp_annotations:
+              summary: "Broker one is running but cannot work: unreachable"
+              runbook: docs/guides/troubleshooting.md#impaired-broker
+      - {alertname: MilenaBrokerImpaired, eval_time: 26m, exp_alerts: []}
+
+  - interval: 1m
+    input_series:
       - series: milena_log_stalled_partitions{job="milena", instance="one"}
         values: 0+0x19 1+0x20
     alert_rule_test:

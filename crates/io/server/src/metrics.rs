@@ -33,6 +33,7 @@ mod cleaner;
 mod clients;
 mod coordinators;
 pub(crate) mod health;
+mod impairments;
 mod lag;
 mod listener;
 mod load;
@@ -114,6 +115,7 @@ impl Pages {
         times::write(shared, clock.mono(), &mut out);
         quotas::write(node, clock.mono(), &mut out);
         quorum::write(node, clock.now(), &mut out);
+        impairments::write(node, &mut out);
         let per_partition = node.metadata_cache.config_layers(&node.image()).boolean("milena.metrics.per.partition");
         partitions::write(node, per_partition, &mut out);
         cleaner::write(node, clock.now(), &mut out);

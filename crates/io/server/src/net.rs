@@ -11,6 +11,7 @@
 //! - [`unauthenticated`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`pool`]: the threads that serve connections, and their sockets.
 //! - [`connection`]: the task that serves a connection.
+//! - [`abandoned`]: closes connections that wait for a stalled disk.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
 //! - [`request_times`]: where the time of requests goes.
 //! - [`socket_buffers`]: sizes that replace those of the kernel.
@@ -35,6 +36,7 @@ use std::{
 
 use crate::runtime::Clock;
 
+pub mod abandoned;
 pub mod authorities;
 pub mod buffers;
 pub mod certificates;
@@ -96,6 +98,7 @@ pub struct Shared {
     pub connections: AtomicUsize,
     /// The same by listener.
     pub connections_by_listener: Mutex<SortedMap<Arc<str>, Connections>>,
+    pub waits: abandoned::Waits,
     /// The threads that serve clients.
     pub clients: Arc<pool::Pool>,
     /// The threads that serve the listeners of the controller.

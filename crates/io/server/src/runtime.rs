@@ -379,6 +379,7 @@ impl Server {
             seats_of_clients: ConnectionSlots::new(connection_limits.of_clients),
             connections: AtomicUsize::new(0),
             connections_by_listener: Mutex::default(),
+            waits: <_>::default(),
             clients: Arc::clone(&runtimes.pools.clients),
             controllers: Arc::clone(&runtimes.pools.controllers),
             download_runtime: runtimes.downloads.handle().clone(),
@@ -386,6 +387,7 @@ impl Server {
         for controller in controllers {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
         }
+        runtimes.listeners.spawn(crate::net::abandoned::run(Arc::clone(&shared)));
         let followers = Arc::clone(&runtimes.pools.followers);
         let failures = Arc::<peers::Failures>::default();
         runtimes.nodes.spawn(peers::run(

@@ -9,6 +9,8 @@ pub(crate) const JOURNALS: [&str; 2] = ["milena.journal.0", "milena.journal.1"];
 pub(crate) const LOG_STARTS: &str = "milena.log-starts";
 pub(crate) const RECOVERY_POINTS: &str = "milena.recovery-points";
 
+/// One byte that is rewritten to detect a stalled disk.
+pub const PROBE: &str = "milena.probe";
 /// The scrubber's progress.
 pub const SCRUB: &str = "milena.scrub";
 /// The same for remote segments.
@@ -53,6 +55,7 @@ pub const IN_LOG_DIR: &[(&str, Access)] = &[
     (LOG_STARTS, Access::Read),
     (RECOVERY_POINTS, Access::Read),
     (shared::LOST_WRITES, Access::None),
+    (PROBE, Access::Write),
     (SCRUB, Access::None),
     (REMOTE_SCRUB, Access::None),
 ];

@@ -51,6 +51,7 @@ mod incarnation;
 mod lost_end;
 mod meta_properties;
 mod moves;
+pub(crate) mod probe;
 mod raw_tail;
 #[cfg(test)]
 mod tests;
@@ -58,6 +59,7 @@ mod tests;
 pub use error::LogDirError;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use moves::{Assigned, SettledMoves, UnfinishedMove, settle_moves};
+pub use probe::{DiskCall, Probe};
 pub use raw_tail::RawTail;
 
 const LOCK: &str = ".lock";

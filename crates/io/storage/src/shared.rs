@@ -24,7 +24,7 @@ use crate::{
     index::{PageStore, PagedIndex},
     journal::Journal,
     log::{AppendError, Damage},
-    log_dir::is_metadata,
+    log_dir::{is_metadata, probe::Progress},
     manifest::{Change, Manifest},
     names::{DirName, FileName, Kind, parse_dir_name, parse_file_name},
     scan::chain::Hole,
@@ -75,6 +75,7 @@ pub(crate) struct Shared {
     pub(crate) space: Space,
     /// The progress of recovery.
     pub(crate) recovered: Recovered,
+    pub(crate) progress: Progress,
     /// Why the directory is offline until the node restarts, if it is.
     offline: OnceLock<Arc<str>>,
     /// Whether there is a file [`LOST_WRITES`].
@@ -194,6 +195,7 @@ impl Shared {
             journal: Journal::new(limits.journal_segments),
             space: Space::new(),
             recovered: Recovered::default(),
+            progress: Progress::default(),
             offline: OnceLock::new(),
             has_lost_writes: AtomicBool::new(false),
             trial: Mutex::new(()),

@@ -62,6 +62,9 @@ pub use quotas::{expects_no_response, partial_throttled_until, record_handler_ti
 /// [names](server_common::OutdatedClients) that client.
 pub const UNSUPPORTED_VERSION_REASON: &str = "unsupported API version";
 
+/// The reason for closing connections while the node is [cut off](crate::impairments).
+pub const CUT_OFF_REASON: &str = "a stalled disk keeps this node from applying metadata";
+
 /// Handles one request of a connection. On a listener with logins, its `authenticator` sees the request first.
 #[must_use]
 pub fn handle_request(
@@ -151,6 +154,11 @@ fn try_dispatch(
         }
         node.clients.outdated.report(peer, &header, api, &served);
         return Ok(ResponseAction::Close(UNSUPPORTED_VERSION_REASON));
+    }
+    // DescribeConfigs carries the node's status, which names the stalled directory.
+    let needs_metadata = || !is_handshake(api.key) && api.key != ApiKey::DESCRIBE_CONFIGS;
+    if node.impairments.is_cut_off(peer.is_controller_listener) && image.is_some() && needs_metadata() {
+        return Ok(ResponseAction::Close(CUT_OFF_REASON));
     }
     let is_between_nodes =
         || api.key == ApiKey::API_VERSIONS || SERVED_APIS.contains(&(api.key, ListenerType::Controller));

@@ -18,6 +18,7 @@
 //! | [`dispatch`], `handlers` | The way from a frame to its API's handler | `KafkaApis`, `ControllerApis` |
 //! | [`work`] | Startup, shutdown and all workers | `BrokerMetadataPublisher`, `KafkaScheduler` |
 //! | `lifecycle` | Registration and heartbeats | `BrokerLifecycleManager` |
+//! | [`impairments`] | Detecting stalled disks and unreachable brokers | |
 //! | `alter_partition` | ISR changes | `AlterPartitionManager` |
 //! | `dir_assignments` | Reporting the directories of replicas | `AssignmentsManager` |
 //! | `producer_ids` | Blocks of producer IDs | `ProducerIdManager` |
@@ -29,6 +30,7 @@ mod controller_clients;
 mod dir_assignments;
 pub mod dispatch;
 mod handlers;
+pub mod impairments;
 mod lifecycle;
 pub mod loggers;
 pub mod node;

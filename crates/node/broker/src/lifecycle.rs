@@ -23,7 +23,7 @@ use protocol::{
     ErrorCode,
     backoff::ExponentialBackoff,
     messages::{
-        broker_heartbeat::BrokerHeartbeatRequest,
+        broker_heartbeat::{BrokerHeartbeatRequest, ImpairmentReport},
         broker_registration::{self, BrokerRegistrationRequest},
     },
     types::{BrokerId, Monotonic, Offset, Uuid},
@@ -85,6 +85,9 @@ struct State {
     failed_dirs: Vec<Uuid>,
     /// Log directories that get no new partitions; `None` while the cluster cannot note them.
     cordoned_dirs: Option<Vec<Uuid>>,
+    impairments: Vec<ImpairmentReport>,
+    /// Whether the controller has said that the followers cannot reach this broker.
+    is_unreachable: bool,
     slot: RequestSlot,
     /// When the broker began to leave.
     leaves_since: Monotonic,
@@ -133,6 +136,8 @@ impl BrokerLifecycleManager {
             is_amended: false,
             failed_dirs: Vec::new(),
             cordoned_dirs: None,
+            impairments: Vec::new(),
+            is_unreachable: false,
             slot: RequestSlot::default(),
             leaves_since: begun,
             asked_at: begun,
@@ -245,6 +250,22 @@ impl BrokerLifecycleManager {
         }
     }
 
+    /// Sends a heartbeat at once if the impairments have changed. Returns whether they have.
+    pub(crate) fn report_impairments(&self, impairments: Vec<ImpairmentReport>, now: Monotonic) -> bool {
+        let mut state = self.state.lock();
+        let has_changed = state.impairments != impairments;
+        if has_changed {
+            (state.impairments, state.due) = (impairments, now);
+        }
+        has_changed
+    }
+
+    /// Whether this broker's followers cannot reach it, according to the controller.
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        self.state.lock().is_unreachable
+    }
+
     pub(crate) fn due(&self) -> Option<Monotonic> {
         let state = self.state.lock();
         let is_due = state.stage != Stage::Gone && !state.has_nobody;
@@ -294,6 +315,7 @@ impl BrokerLifecycleManager {
                         offline_log_dirs: state.failed_dirs.clone(),
                         // Until then, the broker may not have read its configs.
                         cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= channel.applied.0),
+                        impairments: state.impairments.clone(),
                     },
                 ),
                 Stage::Gone => return has_response,
@@ -319,7 +341,7 @@ impl BrokerLifecycleManager {
             _ => {
                 let response = raw.read::<BrokerHeartbeatRequest>()?;
                 if response.error_code == ErrorCode::NONE {
-                    state.is_fenced = response.is_fenced;
+                    (state.is_fenced, state.is_unreachable) = (response.is_fenced, response.is_unreachable);
                     if response.should_shut_down && state.stage == Stage::Leaving {
                         state.stage = Stage::Gone;
                     }

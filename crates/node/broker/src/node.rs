@@ -36,6 +36,7 @@ use tiered_storage::RemoteLogManager;
 use crate::{
     authenticator::Logins,
     controller_clients::ControllerClients,
+    impairments::Impairments,
     lifecycle::{self, BrokerLifecycleManager},
     loggers::Loggers,
 };
@@ -111,6 +112,7 @@ pub struct Node {
     pub clients: ClientServices,
     /// Requests to other nodes.
     pub outbox: Arc<Outbox>,
+    pub impairments: Impairments,
 
     pub metrics: Arc<Metrics>,
     pub loggers: Loggers,
@@ -206,6 +208,7 @@ impl Node {
             now,
         ));
         let coordinators = Coordinators::new(&config, &metadata_cache, &replicas, &random);
+        let impairments = Impairments::new(replicas.dirs.all().count());
         let publisher = publisher::Publisher::default();
         let controller_clients = ControllerClients::new(
             BrokerLifecycleManager::new(
@@ -248,6 +251,7 @@ impl Node {
             registrar: RegistrationManager::new(registration),
             controller_clients,
             outbox,
+            impairments,
             coordinators,
             mirroring,
             schemas: OnceLock::new(),
@@ -291,7 +295,7 @@ impl Node {
     pub fn finalized_features(&self) -> Vec<(String, i16)> {
         let image = self.image();
         let levels = image.features.iter().map(|(name, level)| (name.to_owned(), level));
-        let kraft = ("kraft.version".to_owned(), self.quorum.kraft_version());
+        let kraft = ("kraft.version".to_owned(), self.quorum.overview().kraft_version);
         levels.chain([kraft]).filter(|(_, level)| *level > 0).collect()
     }
 

@@ -20,7 +20,10 @@ use replica_manager::{DirectoryChecker, FollowerChecker, LogChecker, RemoteLog, 
 use server_common::Notify;
 use tiered_storage::RemoteScrubber;
 
-use crate::node::Node;
+use crate::{
+    impairments::{self, DirProber, ImpairmentChecker, SharedStep},
+    node::Node,
+};
 
 mod checks;
 mod coordinators;
@@ -102,6 +105,12 @@ impl Work {
     pub fn workers(&self, node: &Node) -> usize {
         // Before a node is up, it has only its replica of the metadata log to work on.
         if node.is_up() || AT_ONCE.contains(&self.name) { (self.workers)(node) } else { 0 }
+    }
+
+    /// The driver holds the result during each step, so that the node notices if a stalled disk blocks the worker.
+    #[must_use]
+    pub fn begin_step(&self, node: &Node) -> Option<SharedStep> {
+        node.impairments.shared_workers.begin_step(self.name)
     }
 
     /// Whether this is a single worker that runs on a timer, and has no side effects while the node is healthy.
@@ -279,6 +288,20 @@ pub const LIST: &[Work] = &[
     },
     // Opens the logs after a start. The first worker logs the progress.
     Work { name: "opener", workers: log_loading::workers, new: log_loading::worker, notify: |node, _| &node.stopping },
+    // Finds stalled log directories and unreachable brokers. Never waits for a disk.
+    Work {
+        name: "impairments",
+        workers: impairments::workers,
+        new: |_| Box::<ImpairmentChecker>::default(),
+        notify: |node, _| &node.stopping,
+    },
+    // Writes to a log directory, to find out whether it has stalled.
+    Work {
+        name: "dir-probe",
+        workers: |node| impairments::workers(node) * one_per_dir(node),
+        new: |index| Box::new(DirProber::new(index)),
+        notify: |node, index| node.impairments.probe_notify(index),
+    },
     // Finds log directories that were deleted or are inaccessible, and restores a deleted `meta.properties`.
     Work::single("dir-check", |_| checks::worker(DirectoryChecker::check), |node, _| &node.stopping),
     // Finds logs whose files were deleted or are inaccessible.

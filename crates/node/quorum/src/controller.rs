@@ -36,7 +36,7 @@ use protocol::{
 };
 use server_common::{
     CommittedMetadata, MetadataCache, MetadataPosition, Random, Reply,
-    logging::{AuditContext, STATE},
+    logging::{AuditContext, STATE, ids},
     metrics::{Histogram, Stopwatch},
     promise,
 };
@@ -215,6 +215,20 @@ impl Active {
         Ok(())
     }
 
+    /// Moves leadership away from brokers that are alive but cannot work.
+    fn fail_over(&mut self, quorum: &Quorum, now: Now) -> Result<(), AppendFailed> {
+        let Some(outcome) = self.controller.assess_impairments(now.mono).filter(|it| !it.records.is_empty()) else {
+            return Ok(());
+        };
+        protocol::mark!("controller.fails-over-impaired-broker");
+        let (brokers, changes) = (ids(outcome.response.iter().map(|id| id.0)), outcome.records.len());
+        tracing::warn!(
+            target: LOG_TARGET, brokers, changes,
+            "a broker has a stalled disk or is unreachable; moving leadership to other brokers"
+        );
+        self.append(quorum, outcome, "a replica has a stalled disk or is unreachable".into(), now).map(drop)
+    }
+
     /// Stages the current state, to be published once it is committed. During a transaction, nothing is staged before
     /// its end.
     fn stage(&mut self, now: Now) {
@@ -363,6 +377,9 @@ impl QuorumController {
         active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
         let outcome = active.controller.register_controller(&self.registration);
         active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(ControllerStartError::Append)?;
+        if let Some(previous) = self.quorum.last_overview().last_other_leader {
+            active.controller.suspect_previous_controller(previous, now.mono);
+        }
         protocol::mark!("controller.activates");
         tracing::info!(target: STATE, epoch = active.epoch.0, "this node is the active controller");
         *self.lock_active() = Some(active);
@@ -513,7 +530,7 @@ impl QuorumController {
             );
             active.sessions = Sessions::begin(self.session_timeout_ms, active.controller.image(), now.mono);
         }
-        let mut done = active.look_who_follows(&self.quorum, now);
+        let mut done = active.look_who_follows(&self.quorum, now).and_then(|()| active.fail_over(&self.quorum, now));
         while done.is_ok()
             && let Some(outcome) = (active.controller.due(&active.sessions, &mut active.timetable, now.mono))
                 .or_else(|| active.controller.sweep_due(&mut active.timetable, now))

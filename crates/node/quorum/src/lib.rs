@@ -20,7 +20,7 @@ pub use controller::{
 };
 pub use format::{FormatError, Formatted, Formatter, InitialVoters, VoterSet, default_records, format, records_of};
 pub use metadata_log::{
-    AppendFailed, LoadError, Quorum, QuorumEvent, check_voters,
+    AppendFailed, LoadError, Quorum, QuorumEvent, QuorumOverview, check_voters,
     contacts::Contact,
     load_quorum,
     messages::RequestOrigin,

@@ -32,7 +32,7 @@ use protocol::{
 use raft::{
     Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention, start::SyncMark,
 };
-use server_common::{Notify, Outbox, Promise};
+use server_common::{DiskLock, Notify, Outbox, Promise};
 use storage::{
     Log, SyncJob, SyncScope,
     disk::{Disk, DiskError, DiskFile, wait_in_shortage},
@@ -49,6 +49,7 @@ mod load;
 mod load_error;
 mod marks;
 pub(crate) mod messages;
+mod overview;
 mod raft_client;
 mod reads;
 mod rewrite;
@@ -63,6 +64,7 @@ use raft_client::Exchange;
 
 pub use load::{load_quorum, replay_batch};
 pub use load_error::LoadError;
+pub use overview::QuorumOverview;
 pub(crate) use raft_client::RaftResponse;
 pub use static_voters::check_voters;
 
@@ -137,7 +139,9 @@ struct Replica {
 pub struct Quorum {
     /// How long the elections took in which this node has asked for votes.
     pub election_times: server_common::metrics::Histogram,
-    replica: Mutex<Replica>,
+    replica: DiskLock<Replica>,
+    /// As of the last [`tick`](Self::tick). Lock this after `replica`.
+    overview: Mutex<QuorumOverview>,
     /// Lock this before `replica`.
     exchange: Mutex<Exchange>,
     outbox: Arc<Outbox>,
@@ -305,6 +309,7 @@ impl Quorum {
         if self.poll_timeout().is_some_and(|due| due <= now.mono) {
             self.step(&mut exchange, Input::Timeout, now);
         }
+        self.update_overview(now.mono);
     }
 
     /// When to call [`tick`](Self::tick), if nothing happens earlier.
@@ -369,24 +374,13 @@ impl Quorum {
     /// The state of the quorum.
     #[must_use]
     pub fn status(&self) -> QuorumStatus {
-        let replica = self.replica.lock();
-        QuorumStatus {
-            is_active: replica.raft.is_leader(),
-            state: replica.raft.state(),
-            voted: replica.raft.vote(),
-            epoch: replica.raft.epoch(),
-            high_watermark: replica.high_watermark,
-            log_start: replica.log.start(),
-            log_end: replica.raft.log_end(),
-            commits: replica.commits.sum(),
-        }
+        self.replica.lock().status()
     }
 
     /// Whether this node is the only voter, and decides alone.
     #[must_use]
     pub fn is_alone(&self) -> bool {
-        let replica = self.replica.lock();
-        replica.raft.is_sole_voter() && !replica.raft.is_founding()
+        self.replica.lock().is_alone()
     }
 
     /// The offset up to which this node has to apply the log to have everything that was committed when it began to
@@ -408,8 +402,7 @@ impl Quorum {
     /// The offsets that this node had synced and has yet to get back; `None` unless its log is under repair.
     #[must_use]
     pub fn lost_offsets(&self) -> Option<Range<Offset>> {
-        let raft = &self.replica.lock().raft;
-        raft.repair_until().map(|(_, until)| raft.log_end().min(until)..until)
+        self.replica.lock().lost_offsets()
     }
 
     /// The node that leads, if that is known. Its controller is the active one.
@@ -427,8 +420,7 @@ impl Quorum {
     /// The voters and their directories at the end of this node's log, committed or not.
     #[must_use]
     pub fn voters(&self) -> Vec<(BrokerId, Uuid)> {
-        let replica = self.replica.lock();
-        replica.raft.voters().iter().map(|voter| (voter.key.id, voter.key.directory_id_or_zero())).collect()
+        self.replica.lock().voters()
     }
 
     /// The level of `kraft.version`.

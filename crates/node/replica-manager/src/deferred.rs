@@ -1,7 +1,10 @@
 //! What is left to do for partitions that were [stalled](server_common::DiskLock) when the metadata changed or a sync
 //! ended.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use parking_lot::Mutex;
 use protocol::{
@@ -24,6 +27,8 @@ pub(crate) struct Deferred {
     /// Those that have to be deleted, and the error for requests that wait. Until then, their directories are in the
     /// way of new replicas with the same name.
     deleted: Mutex<SortedMap<TopicPartition, (Arc<Partition>, ErrorCode)>>,
+    /// See [`ReplicaManager::take_failover`].
+    has_failed_over: AtomicBool,
 }
 
 impl Deferred {
@@ -40,6 +45,10 @@ impl Deferred {
         self.deleted.lock().insert(id, (Arc::clone(partition), code));
     }
 
+    pub(crate) fn note_failover(&self) {
+        self.has_failed_over.store(true, Ordering::Relaxed);
+    }
+
     /// Whether an earlier replica with this name has yet to be deleted.
     pub(crate) fn is_in_the_way(&self, topic: &str, index: i32) -> bool {
         let deleted = self.deleted.lock();
@@ -48,6 +57,12 @@ impl Deferred {
 }
 
 impl ReplicaManager {
+    /// Whether this node has lost a leadership during a stall since the last call. Requests that wait for that partition
+    /// cannot learn of it.
+    pub fn take_failover(&self) -> bool {
+        self.stalled.has_failed_over.swap(false, Ordering::Relaxed)
+    }
+
     /// Whether [`catch_up`](Self::catch_up) or [`delete_late`](Self::delete_late) have something left.
     pub fn is_behind(&self) -> bool {
         !self.stalled.changed.lock().is_empty() || !self.stalled.deleted.lock().is_empty()

@@ -71,6 +71,9 @@ impl ReplicaManager {
                 };
                 let before = here.with_assigned_state(PartitionState::clone);
                 self.follower_wakeups.note_term(here.key(), Some(&before), &term, now.mono);
+                if before.is_leader && !term.is_leader && self.dirs.all().any(|dir| dir.is_impaired()) {
+                    self.stalled.note_failover();
+                }
                 let effects = here.apply_state(term);
                 here.with_assigned_state(|after| self.led.update(here, Some(&before), Some(after)));
                 self.apply_effects(here, effects);

@@ -97,11 +97,12 @@ impl Topics {
         lock_timeout: LockTimeout,
     ) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.find_without_opening(topic, partition)?;
-        if !partition.is_stalled(lock_timeout) && partition.open() {
-            Ok(partition)
-        } else {
-            Err(ErrorCode::KAFKA_STORAGE_ERROR)
-        }
+        // The error makes a client refresh its metadata, and so find the new leader.
+        let is_available = match partition.has_failed_over() {
+            true => partition.is_open() && !partition.is_stalled(LockTimeout::Short),
+            false => !partition.is_stalled(lock_timeout) && partition.open(),
+        };
+        if is_available { Ok(partition) } else { Err(ErrorCode::KAFKA_STORAGE_ERROR) }
     }
 
     /// Like [`find`](Self::find), but does not open the log.

@@ -10,7 +10,8 @@
 //!
 //! # Limits
 //!
-//! Some workers write to disk themselves. If theirs is the first call to hang, their other work stops too:
+//! Some workers write to disk themselves. If theirs is the first call to hang, their other work stops too, and
+//! the broker reports all its replicas as impaired:
 //!
 //! | worker | writes | what stops |
 //! |---|---|---|

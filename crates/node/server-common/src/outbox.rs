@@ -33,6 +33,7 @@ use protocol::{
 use crate::response::{PendingResult, Promise, promise};
 
 mod loopback;
+mod silence;
 mod source;
 
 pub use loopback::LoopbackRequest;
@@ -101,6 +102,8 @@ pub enum Purpose {
     Repair,
     /// A broker polls the leaders of mirror partitions for their status.
     Mirrors,
+    /// A broker checks whether another one is reachable, because its requests get no response.
+    Probe,
     /// The controller asks whether a process is alive. The last purpose: [`Destination::all_to`] ends with it.
     Liveness,
 }
@@ -322,7 +325,9 @@ struct State {
     posts: SortedMap<Destination, SendQueue>,
     /// Wakes the task that starts a carrier for each destination.
     dispatcher: Option<Waker>,
-    waiting: SortedMap<i32, Promise<Result<RawResponse, NoResponse>>>,
+    waiting: SortedMap<i32, (Destination, Promise<Result<RawResponse, NoResponse>>)>,
+    /// The brokers for which a request has ended since [`Outbox::take_silent_brokers`], and whether any got a response.
+    responded: SortedMap<BrokerId, bool>,
     /// The local addresses of this node's own connections to other nodes.
     connected_from: SortedSet<SocketAddr>,
     last_source: u64,
@@ -380,7 +385,7 @@ impl Outbox {
             api::request_frame(&request, version, id, client_id.map(Into::into))
         });
         post.outgoing.push_back(OutgoingRequest { correlation_id, api, deadline, max_version, encode });
-        state.waiting.insert(correlation_id, promise);
+        state.waiting.insert(correlation_id, (destination, promise));
         let is_own = Destination::all_to(state.own_id).contains(&destination);
         let dispatcher = if is_own { &state.own_carrier } else { &state.dispatcher };
         if let Some(waker) = post.sender.as_ref().or(dispatcher.as_ref()) {
@@ -461,10 +466,13 @@ impl Outbox {
 
     /// Hands the response to the caller, or the reason why there is none.
     pub fn complete(&self, correlation_id: i32, response: Result<RawResponse, NoResponse>) {
-        let promise = self.0.lock().waiting.remove(&correlation_id);
-        if let Some(promise) = promise {
-            promise.complete(response);
+        let mut state = self.0.lock();
+        let Some((destination, promise)) = state.waiting.remove(&correlation_id) else { return };
+        if let Destination::Broker { id, .. } = destination {
+            *state.responded.entry(id).or_default() |= response.is_ok();
         }
+        drop(state);
+        promise.complete(response);
     }
 
     /// A new connection to a broker of `mirror`'s source. The driver opens it for the first request.

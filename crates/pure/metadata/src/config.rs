@@ -31,6 +31,7 @@ pub mod def;
 pub mod describe;
 pub mod layers;
 mod log_dir_path;
+mod overridden;
 pub mod per_address;
 pub mod properties;
 pub mod providers;

@@ -39,6 +39,7 @@ pub mod delete_topics;
 mod durability;
 pub mod elections;
 pub mod features;
+pub mod impairments;
 pub mod internal_topics;
 mod leader_and_isr;
 pub mod log_dirs;
@@ -59,6 +60,7 @@ pub mod unclean_recovery;
 pub mod unregister_broker;
 pub mod update_features;
 
+use impairments::Impairments;
 pub use placement::PlacementError;
 pub use quotas::Mutations;
 pub use refuse::Refuse;
@@ -116,6 +118,7 @@ pub struct Controller {
     /// The offset of each broker's current registration.
     registered_at: SortedMap<BrokerId, Offset>,
     doubted: Doubted,
+    impairments: Impairments,
     /// Brokers whose address did not answer when another process wanted their place. This is not in the log.
     vacated: SortedSet<BrokerId>,
     /// Partitions without a leader, and where the logs of their replicas end.
@@ -136,6 +139,7 @@ impl Controller {
             replicas: ReplicaIndex::default(),
             registered_at: SortedMap::new(),
             doubted: Doubted::new(),
+            impairments: Impairments::default(),
             vacated: SortedSet::new(),
             recovery: UncleanRecovery::default(),
             producer_ids_per_block: producer_ids::BLOCK_SIZE,
@@ -172,6 +176,7 @@ impl Controller {
             MetadataRecord::RegisterBroker(broker) => {
                 self.registered_at.insert(broker.broker_id, offset);
                 self.doubted.remove(&broker.broker_id);
+                self.impairments.forget(broker.broker_id);
                 self.vacated.remove(&broker.broker_id);
             }
             MetadataRecord::UnregisterBroker(broker) => _ = self.registered_at.remove(&broker.broker_id),

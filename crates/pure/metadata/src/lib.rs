@@ -19,6 +19,7 @@ pub mod balance;
 pub mod config;
 pub mod controller;
 pub mod image;
+pub mod impairment;
 pub mod metadata_version;
 pub mod mirror;
 pub mod network;

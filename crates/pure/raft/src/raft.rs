@@ -457,6 +457,12 @@ impl Raft {
         matches!(self.role, Role::Leader(_))
     }
 
+    /// Whether this node follows a leader that has responded within the fetch timeout.
+    #[must_use]
+    pub fn is_following(&self) -> bool {
+        matches!(&self.role, Role::Follower(follower) if follower.has_fetched)
+    }
+
     /// The voter that has this node's vote in this epoch.
     #[must_use]
     pub fn vote(&self) -> Option<BrokerId> {

@@ -424,6 +424,13 @@ impl<W> FetchSessions<W> {
         }
     }
 
+    /// Removes the sessions of all consumers.
+    pub fn remove_consumers(&mut self) {
+        while let Some(&(_, id)) = self.usage.consumers.first() {
+            self.remove(id);
+        }
+    }
+
     /// Remembers what an incremental response will contain, and returns for each partition whether it has to be in the
     /// response.
     ///

@@ -15,6 +15,9 @@
 //! The high watermark also waits for a follower that has caught up and is about to join. Otherwise the high watermark
 //! of a leader that is alone in sync would always be ahead of the follower, and the follower could never join.
 //!
+//! If the controller rejects a follower, as it does while that broker is impaired, the leader ignores the follower until
+//! the next periodic check. Otherwise every fetch would repeat the proposal, and a stall would block writes again.
+//!
 //! Unlike in Kafka, a follower joins only after it has saved the leader's log start offset. After a reassignment it
 //! could lead at once, and deleted records would return.
 //!
@@ -149,6 +152,8 @@ struct Follower {
     is_eligible: bool,
     /// Whether it has had the whole log recently, and so may be about to join.
     is_close: bool,
+    /// Whether the controller has just refused to add it to the ISR.
+    is_rejected: bool,
 }
 
 impl Follower {
@@ -165,7 +170,18 @@ impl Follower {
             is_active: false,
             is_eligible: false,
             is_close: false,
+            is_rejected: false,
         }
+    }
+
+    /// The follower may be dead or stalled, so the leader does not wait for it until it fetches again.
+    fn forget_progress(&mut self) {
+        (self.log_end, self.last_fetch, self.caught_up) = (None, None, None);
+        (self.is_close, self.is_rejected) = (false, false);
+    }
+
+    fn may_join(&self) -> bool {
+        self.is_eligible && !self.is_rejected
     }
 
     fn judge(&mut self, standing: Option<BrokerLiveness>) {
@@ -219,11 +235,10 @@ impl Isr {
     fn settle(&mut self, isr: &[BrokerId]) {
         for follower in &mut self.followers {
             let was_in_sync = std::mem::replace(&mut follower.is_in_sync, isr.contains(&follower.id));
-            if was_in_sync && !follower.is_in_sync {
-                // It may be dead, although its broker is not fenced. The leader does not wait for it until it fetches
-                // again.
-                (follower.log_end, follower.last_fetch, follower.caught_up) = (None, None, None);
-                follower.is_close = false;
+            if follower.is_in_sync {
+                follower.is_rejected = false;
+            } else if was_in_sync || follower.is_rejected {
+                follower.forget_progress();
             }
         }
         self.proposal = None;
@@ -354,7 +369,7 @@ impl Isr {
     }
 
     fn counts(&self, follower: &Follower) -> bool {
-        follower.is_in_sync || follower.is_close && follower.is_eligible || self.is_proposed(follower.id)
+        follower.is_in_sync || follower.is_close && follower.may_join() || self.is_proposed(follower.id)
     }
 
     /// Whether the high watermark waits for a follower, and so do producers with acks=all.
@@ -436,7 +451,7 @@ impl Isr {
             // Old versions of Fetch have no start.
             let has_deleted = !(Offset::ZERO..start).contains(&follower.log_start);
             let has_all = follower.log_end.is_some_and(|end| end >= from);
-            !follower.is_in_sync && follower.is_eligible && has_all && has_deleted
+            !follower.is_in_sync && follower.may_join() && has_all && has_deleted
         };
         if self.is_asking() || !self.followers.iter().any(joins) {
             return false;
@@ -460,6 +475,13 @@ impl Isr {
         }
         self.propose(epoch, |follower| follower.is_in_sync && follower.is_close);
         true
+    }
+
+    /// Gives rejected followers another chance. Returns whether there were any; their next fetch has to be processed
+    /// even if the partition has not changed.
+    pub fn retry_rejected(&mut self) -> bool {
+        let rejected = self.followers.iter_mut().filter(|follower| follower.is_rejected);
+        rejected.map(Follower::forget_progress).count() > 0
     }
 
     /// Whether time alone can change the result of [`shrink`](Self::shrink), which has just been called.
@@ -498,7 +520,13 @@ impl Isr {
                 ProposalOutcome::Changed
             }
             // With these errors, the controller knows this partition epoch and has not changed it.
-            AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED) => {
+            AlterPartitionResult::Refused(
+                code @ (ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED),
+            ) => {
+                for follower in self.followers.iter_mut().filter(|follower| !follower.is_in_sync) {
+                    let is_proposed = asked.followers.iter().any(|(id, _)| *id == follower.id);
+                    follower.is_rejected |= is_proposed && *code == ErrorCode::INELIGIBLE_REPLICA;
+                }
                 self.proposal = None;
                 ProposalOutcome::Dropped
             }

@@ -22,8 +22,9 @@ use std::{ops::BitOr, time::Duration};
 
 pub use certificates::{CertificateStatus, DAY_MS, KeyStoreCheck, KeyStoreFault, PendingCertificate, first_expiry};
 pub use checks::{
-    AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, LogCheck, LogFault,
-    LogFaultKind, PeerFailure, RecurringFailure, StalledFollower,
+    AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, ImpairmentCheck, LogCheck,
+    LogFault, LogFaultKind, OverriddenConfig, PeerFailure, RecurringFailure, StalledDirectory, StalledFollower,
+    UnreachableBroker,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
 pub use mirrors::{
@@ -41,7 +42,7 @@ pub struct Sections(pub i32);
 
 impl Sections {
     pub const NONE: Self = Self(0);
-    /// The results of the background checks, from `certificates` to `stalled_followers`, and the relayed statuses.
+    /// The results of the background checks, from `certificates` to `rack`, and the relayed statuses.
     /// `ClusterAction` suffices to request this section alone; everything else needs `DescribeConfigs` on the cluster.
     pub const CHECKS: Self = Self(1);
     /// [`NodeStatus::storage`].
@@ -102,6 +103,11 @@ pub struct NodeStatus {
     pub recurring_failures: Option<Vec<RecurringFailure>>,
     /// At most one for each other broker.
     pub stalled_followers: Option<Vec<StalledFollower>>,
+    /// Also `None` from a controller, from the only broker, and while detection is off.
+    pub impairments: Option<ImpairmentCheck>,
+    pub overridden_configs: Option<Vec<OverriddenConfig>>,
+    /// `broker.rack`, if it is set. The metadata does not have that of a dedicated controller.
+    pub rack: Option<String>,
     pub storage: Option<StorageStatus>,
     /// The quotas used in the last minute, the most throttled first.
     pub quota_usage: Option<Bounded<QuotaUsage>>,

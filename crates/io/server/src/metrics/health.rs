@@ -68,7 +68,7 @@ fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
     let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster: {}", node.still_missing()));
     let closed = || shared.certificates.closed_listeners().or_else(joining);
     let behind = || {
-        let known = node.why_not_counted().or_else(|| out_of_sync(node));
+        let known = impairment(node).or_else(|| node.why_not_counted()).or_else(|| out_of_sync(node));
         known.or_else(|| node.why_out_of_touch(shared.clock.now().mono))
     };
     let not_serving = || (question >= Question::Serves).then(closed).flatten();
@@ -82,8 +82,21 @@ fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
         }),
         // A restart would not bring the store back. With an expired certificate, it would end the connections that
         // still work, and the node might not start again. So the node counts as well.
-        None => Ok(format!("{}{certificates}", warning(node, now.mono))),
+        None => {
+            let impairment = impairment(node).map(|reason| format!("warning: {reason}\n")).unwrap_or_default();
+            Ok(format!("{impairment}{}{certificates}", warning(node, now.mono)))
+        }
     }
+}
+
+/// Why other brokers take over this one's partitions, although it is running.
+fn impairment(node: &Node) -> Option<String> {
+    let stalled = node.impairments.found()?.stalled_dirs.into_iter().find(|stalled| !stalled.is_recovering);
+    stalled.map(|stalled| format!("the log directory {} has stalled", stalled.dir)).or_else(|| {
+        let listener = &node.config.inter_broker_listener_name;
+        (node.controller_clients.lifecycle.is_unreachable())
+            .then(|| format!("other brokers cannot reach this broker's inter-broker listener {listener}"))
+    })
 }
 
 /// A line about what is wrong with the remote store; empty if nothing is.

@@ -36,7 +36,7 @@ pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
     let node = &shared.node;
     let mut numbers = SortedMap::new();
     numbers.insert("busy".to_owned(), shared.clients.busy_time().as_secs_f64());
-    let quorum = node.quorum.status();
+    let quorum = node.quorum.overview().status;
     numbers.insert("metadata".to_owned(), quorum.log_end.0 as f64);
     let (commits, took) = quorum.commits;
     numbers.insert("commits".to_owned(), commits as f64);

@@ -7,7 +7,8 @@ use http::metrics::Writer;
 use protocol::types::Now;
 
 pub(super) fn write(node: &Node, now: Now, out: &mut Writer) {
-    let status = node.quorum.status();
+    let overview = node.quorum.overview();
+    let status = overview.status;
     let help = "1 if this node is the active controller";
     out.gauge("kafka_controller_kafkacontroller_activecontrollercount", help, i64::from(status.is_active));
     let applied = node.metadata_cache.latest().0.appended_at;
@@ -19,7 +20,7 @@ pub(super) fn write(node: &Node, now: Now, out: &mut Writer) {
     let help = "Brokers that were incorrectly detected as dead";
     out.counter("milena_controller_false_deaths", help, node.metrics.false_deaths.get());
 
-    let leader = node.quorum.leader().map_or(-1, |id| id.0);
+    let leader = overview.leader.map_or(-1, |id| id.0);
     out.gauge("kafka_server_raftmetrics_current_leader", "ID of the active controller; -1 if unknown", leader);
     let voted = status.voted.map_or(-1, |id| id.0);
     out.gauge(

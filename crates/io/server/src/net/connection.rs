@@ -29,6 +29,7 @@ use tokio::time::Sleep;
 
 use super::{
     Shared,
+    abandoned::Wait,
     buffers::{Buffer, BufferPool, READ_SIZE},
     certificates::CrlVersion,
     connection_quotas::QuotaPermit,
@@ -44,7 +45,10 @@ use broker::{
     authenticator::{
         self, AUTHENTICATION_FAILED_REASON, AUTHENTICATION_TIMEOUT_MS, Authenticator, UNAUTHENTICATED_REQUEST_REASON,
     },
-    dispatch::{UNSUPPORTED_VERSION_REASON, expects_no_response, handle_request, record_handler_time, throttled_until},
+    dispatch::{
+        CUT_OFF_REASON, UNSUPPORTED_VERSION_REASON, expects_no_response, handle_request, record_handler_time,
+        throttled_until,
+    },
     pipeline::Pipeline,
 };
 use server_common::{Peer, ResponseAction};
@@ -73,6 +77,8 @@ const LONG_MUTE_MS: u64 = 1000;
 const THROTTLE_MS_MAX: u64 = 60_000;
 
 const STALLED_REQUEST_REASON: &str = "a request stalled while other connections were waiting for its memory";
+
+const ABANDONED_REASON: &str = "a request was waiting for a stalled disk";
 
 const TLS_ON_PLAINTEXT_REASON: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
@@ -131,6 +137,7 @@ struct Connection {
     /// For the first request in the buffer.
     reservation: Reservation,
     pipeline: Pipeline,
+    wait: Arc<Wait>,
     request_timer: RequestTimer,
     /// Until when a mute or an earlier request may have held up the next one.
     last_blocked_at: Monotonic,
@@ -177,6 +184,10 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         (connections.open, connections.opened) = (connections.open + 1, connections.opened + 1);
     }
     let requires_authentication = shared.node.clients.logins.requires_authentication(&peer.listener);
+    let wait = Wait::new(socket.downgrade());
+    if !peer.is_controller_listener {
+        shared.waits.insert(admitted.handle.number, &wait);
+    }
     let mut connection = Connection {
         socket,
         tls,
@@ -187,6 +198,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         buffer: Buffer::default(),
         reservation: Reservation::default(),
         pipeline: Pipeline::default(),
+        wait,
         request_timer: RequestTimer::default(),
         last_blocked_at: active,
         throttled_until: None,
@@ -210,7 +222,11 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         CloseReason::Idle => tracing::debug!(%address, "closed an idle connection"),
         // The log has a line about these already.
         CloseReason::Closed(
-            reason @ (UNSUPPORTED_VERSION_REASON | AUTHENTICATION_FAILED_REASON | UNAUTHENTICATED_REQUEST_REASON),
+            reason @ (UNSUPPORTED_VERSION_REASON
+            | CUT_OFF_REASON
+            | ABANDONED_REASON
+            | AUTHENTICATION_FAILED_REASON
+            | UNAUTHENTICATED_REQUEST_REASON),
         ) => tracing::debug!(%address, reason, "connection closed"),
         CloseReason::Closed(reason) => {
             if shared.node.clients.logins.may_log(address.ip(), reason, shared.clock.now()) {
@@ -231,6 +247,7 @@ impl Drop for Connection {
         if self.peer.is_controller_listener {
             self.shared.node.controller.connection_ended(self.peer.address, self.shared.clock.now().mono);
         } else {
+            self.shared.waits.remove(self.admission.handle.number);
             self.shared.node.coordinators.share_partitions.disconnected(&self.peer.address, self.shared.clock.now());
         }
         let buffers = self.buffer_pool();
@@ -254,6 +271,7 @@ impl Connection {
             }
             self.start_requests();
             self.track_authentication_memory();
+            let has_responses = self.pipeline.is_ready();
             while let Some(response) = self.pipeline.pop() {
                 if let Some(metrics) = &self.shared.request_metrics {
                     self.request_timer.on_send_start(metrics, &response, self.shared.clock.mono());
@@ -267,6 +285,9 @@ impl Connection {
             }
             if let Some(metrics) = &self.shared.request_metrics {
                 self.request_timer.on_send_end(metrics, || self.shared.clock.mono());
+            }
+            if has_responses || self.pipeline.is_empty() {
+                self.wait.restart((!self.pipeline.is_empty()).then(|| self.shared.clock.mono()));
             }
             if self.pipeline.is_empty() {
                 match self.pipeline.close_reason() {
@@ -395,6 +416,7 @@ impl Connection {
             match next_frame(&self.buffer.bytes()[consumed..], self.max_frame_size()) {
                 NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TLS_ON_PLAINTEXT_REASON),
                 NextFrame::Refused { .. } => self.pipeline.close("invalid request size"),
+                NextFrame::Whole(_) if self.wait.is_abandoned() => self.pipeline.close(ABANDONED_REASON),
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     let Shared { node, clock, request_metrics: requests, .. } = &*self.shared;
                     let now = clock.now();
@@ -408,6 +430,7 @@ impl Connection {
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     consumed += FRAME_SIZE_LEN + frame.len();
+                    self.wait.note_request(now.mono);
                     let action = handle_request(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
                     if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, ResponseAction::Close(_))) {

@@ -70,7 +70,7 @@ impl PeerProber {
         let (image, own, is_broker) = (self.node.image(), self.node.broker_id, self.node.config.roles.broker);
         let brokers = image.cluster.brokers.values().filter(|one| is_broker && one.id != own && one.is_active());
         let brokers = brokers.map(|one| Destination::Broker { id: one.id, purpose: Purpose::Certificates });
-        let voters = self.node.quorum.voters().into_iter().filter(|(id, _)| *id != own);
+        let voters = self.node.quorum.overview().voters.into_iter().filter(|(id, _)| *id != own);
         brokers.chain(voters.map(|(id, _)| Destination::Voters(id))).collect()
     }
 

@@ -125,7 +125,7 @@ fn relayed_nodes(node: &Node, has_tls: bool) -> SortedMap<BrokerId, Destination>
     let next = brokers().filter(|id| *id > own).chain(brokers().filter(|id| *id < own));
     let next = next.take(if has_tls { RELAYED_BROKERS } else { 0 });
     let next = next.map(|id| (id, Destination::Broker { id, purpose: Purpose::Certificates }));
-    let voters = node.quorum.voters().into_iter().map(|(id, _)| id);
+    let voters = node.quorum.overview().voters.into_iter().map(|(id, _)| id);
     let controllers = voters.filter(|id| *id != own && image.cluster.broker(*id).is_none());
     next.chain(controllers.map(|id| (id, Destination::Voters(id)))).collect()
 }

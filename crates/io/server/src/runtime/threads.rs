@@ -96,7 +96,10 @@ fn run(node: &Node, clock: Clock, work: &Work, index: usize, leaves: &AtomicBool
         goes_on()
     };
     while goes_on() {
-        match worker.step(node, clock.now(), &mut pay) {
+        let running = work.begin_step(node);
+        let step = worker.step(node, clock.now(), &mut pay);
+        drop(running);
+        match step {
             Step::Again => {}
             Step::SleepUntil(until) => notify.wait_until(Some(until), clock.now().mono),
             Step::Idle => notify.wait_until(None, Monotonic::default()),

@@ -8,11 +8,13 @@ mod batches;
 mod freezer;
 #[path = "../../../../node/broker/tests/rules/held_decision.rs"]
 mod held_decision;
+mod nodes;
 #[allow(dead_code, reason = "the tests of `broker` use the rest")]
 #[path = "../../../../node/broker/tests/rules/requests.rs"]
 mod requests;
 mod server;
 
+mod failover;
 mod following;
 mod framing;
 mod joining;

@@ -92,6 +92,8 @@ struct State {
     history: Option<Vec<FaultDisk>>,
     /// See [`FaultDisk::take_changed_paths`].
     changed_paths: Option<Vec<PathBuf>>,
+    /// See [`FaultDisk::watch`].
+    watched: Option<(PathBuf, bool)>,
 }
 
 impl FaultDisk {
@@ -116,6 +118,7 @@ impl FaultDisk {
             torn: false,
             history: None,
             changed_paths: None,
+            watched: None,
         })
     }
 
@@ -229,6 +232,12 @@ impl FaultDisk {
         self.1.before_rename(path_contains.to_owned(), Box::new(act));
     }
 
+    /// Starts to watch a directory, or stops. Returns whether anything was changed or synced in the previous one.
+    pub fn watch(&self, dir: Option<&Path>) -> bool {
+        let previous = std::mem::replace(&mut self.0.lock().watched, dir.map(|dir| (dir.to_owned(), false)));
+        previous.is_some_and(|(_, was_used)| was_used)
+    }
+
     /// How many changes (writes, syncs, new and removed names) there were so far.
     #[must_use]
     pub fn changes(&self) -> u64 {
@@ -323,6 +332,9 @@ impl State {
             self.history = Some(history);
         }
         self.changes += 1;
+        if let Some((dir, was_used)) = &mut self.watched {
+            *was_used |= path.starts_with(dir);
+        }
         if operation != "sync" {
             self.note_change(path);
         }

@@ -18,6 +18,7 @@ use crate::{
     disk::{DiskError, wait_in_shortage, write_file},
     epochs,
     index::relative,
+    log_dir::DiskCall,
     producer_state::{AppendOrigin, Marker, SequenceError, Staged},
     segment::Segment,
 };
@@ -549,6 +550,7 @@ impl Log {
         let is_needed = self.config.headroom || group.batches.iter().any(PlannedBatch::may_use_reserve);
         let written = if is_needed { self.shared.with_reserve(write) } else { write() };
         written.map_err(|error| self.shared.to_append_error(&error))?;
+        self.shared.progress.note_completed(DiskCall::Write);
         active.last_append_time = now;
         for batch in &group.batches {
             if batch.header.base_offset > self.end {

@@ -36,7 +36,7 @@ use crate::{
     epochs::{self, SyncedEpochs},
     index::PagedIndex,
     journal::{TAIL_BYTES_MAX, Tail},
-    log_dir::is_metadata,
+    log_dir::{DiskCall, is_metadata},
     manifest::{Change, ListBounds},
     names::Kind,
     producer_state::{OWN_FILE_NAME, OwnFile},
@@ -536,6 +536,7 @@ impl Log {
             return Ok(Offset::ZERO);
         }
         self.sync.running = false;
+        self.shared.progress.note_completed(DiskCall::Sync);
         let is_stale = job.generation != self.sync.generation && !bugs::on("stale-sync-counts");
         let result = result.map_err(|error| self.shared.to_append_error(&error));
         if is_stale || result.as_ref().is_err_and(AppendError::is_transient) {

@@ -74,7 +74,7 @@ pub(crate) fn handle(
             })
             .collect();
         let is_told = |id: &BrokerId| response.brokers.iter().any(|controller| controller.broker_id == *id);
-        response.controller_id = node.quorum.leader().filter(is_told).unwrap_or(BrokerId(-1));
+        response.controller_id = node.quorum.overview().leader.filter(is_told).unwrap_or(BrokerId(-1));
     } else {
         response.controller_id = super::for_the_controller(node, &image, &cx.peer.listener);
         response.brokers = image

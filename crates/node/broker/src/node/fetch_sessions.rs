@@ -116,6 +116,12 @@ impl FetchSessionCache {
         0
     }
 
+    /// Makes the next fetch of each consumer a full one.
+    pub(crate) fn close_consumer_sessions(&self) {
+        // Each of these IDs belongs to another shard.
+        (0..self.shards.len() as i32).for_each(|id| self.with_shard(id, Sessions::remove_consumers));
+    }
+
     /// Takes a free slot, or that of an evicted session.
     fn reserve_slot(&self, is_follower: bool, now: Monotonic) -> bool {
         if self.used.fetch_update(Relaxed, Relaxed, |used| (used < self.slots).then_some(used + 1)).is_ok() {

@@ -75,7 +75,7 @@ impl Node {
     #[must_use]
     pub fn why_not_counted(&self) -> Option<String> {
         const BEGAN: &str = "this controller lost metadata, or started with an empty disk or new voters";
-        let Some(awaited) = self.quorum.awaited_voters() else { return self.repair_status() };
+        let Some(awaited) = self.quorum.overview().awaited_voters else { return self.repair_status() };
         Some(match &awaited[..] {
             [] => format!("{BEGAN}, and has not caught up yet"),
             ids => format!("{BEGAN}, and is waiting for a response from {}", nodes(ids)),
@@ -83,7 +83,7 @@ impl Node {
     }
 
     fn repair_status(&self) -> Option<String> {
-        let lost = self.quorum.lost_offsets()?;
+        let lost = self.quorum.overview().lost_offsets?;
         let first = if self.clients.authorizer.is_some() {
             "List all controllers in super.users on every controller. "
         } else {
@@ -97,13 +97,20 @@ impl Node {
         ))
     }
 
-    /// Says so if this broker has no session at a controller. Its metadata may then be outdated.
+    /// Why this node's metadata may be outdated, if it has had no recent contact with an active controller.
     #[must_use]
     pub fn why_out_of_touch(&self, now: Monotonic) -> Option<String> {
-        let is_in_touch =
-            !self.config.roles.broker || self.quorum.is_alone() || self.controller_clients.lifecycle.is_in_touch(now);
-        (!is_in_touch)
-            .then(|| "this broker has no session with a controller, so it cannot tell whether it is in sync".into())
+        let quorum = self.quorum.overview();
+        let (is_in_touch, reason) = if self.config.roles.broker {
+            let reason = "this broker has no session with a controller, so it cannot tell whether it is in sync";
+            (self.controller_clients.lifecycle.is_in_touch(now), reason)
+        } else {
+            // The same grace period as a broker's, so that an ordinary election does not count.
+            let timeout_ms = self.config.quorum.broker_session_timeout_ms;
+            let reason = "this controller is not part of a quorum: it has had no contact with an active controller";
+            (quorum.in_touch_at.is_some_and(|at| now < at.plus_ms(timeout_ms)), reason)
+        };
+        (!is_in_touch && !quorum.is_alone).then(|| reason.to_owned())
     }
 
     fn why_no_leader(&self, contacts: impl Iterator<Item = (Destination, Contact)>) -> String {

@@ -155,9 +155,23 @@ impl Node {
         self.replicas.dir_work.iter().for_each(|work| self.replicas.check_disk_space(work, now));
         self.replicas.begin(now)?;
         self.begin_coordinating();
+        self.warn_of_overridden_configs();
         self.start.is_up.store(true, Ordering::Release);
         self.workers_changed.notify_one();
         self.note_places();
         Ok(())
+    }
+
+    fn warn_of_overridden_configs(&self) {
+        let overridden = self.metadata_cache.config_layers(&self.image()).overridden_by_default();
+        if overridden.is_empty() {
+            return;
+        }
+        let ignored = overridden.iter().map(|config| &*config.static_name).collect::<Vec<_>>().join(", ");
+        let changes = overridden.iter().map(|config| format!(" --set {}={}", config.name, config.static_value));
+        tracing::warn!(
+            target: LOG_TARGET, ignored, fix = format!("milena config alter broker default{}", String::from_iter(changes)),
+            "dynamic cluster defaults override configs in this node's file"
+        );
     }
 }

@@ -47,6 +47,8 @@ pub(super) struct Heartbeats {
     queued: Mutex<SortedMap<(BrokerId, i64), Queued>>,
     /// The epoch and arrival time of each broker's last heartbeat that got an interim response.
     extensions: Mutex<SortedMap<BrokerId, (i64, Monotonic)>>,
+    /// Whether each broker was unreachable at its last decided heartbeat. Interim responses repeat that.
+    unreachable: Mutex<SortedMap<BrokerId, bool>>,
 }
 
 impl Heartbeats {
@@ -86,6 +88,7 @@ impl PendingHeartbeat {
             is_caught_up: request.current_metadata_offset.0 >= broker.epoch,
             is_fenced: broker.fenced,
             should_shut_down: broker.fenced && request.want_shut_down,
+            is_unreachable: self.heartbeats.unreachable.lock().get(&broker.id) == Some(&true),
             ..BrokerHeartbeatResponse::default()
         }
     }
@@ -154,6 +157,10 @@ impl QuorumController {
         for ((id, epoch), Queued { request, from, received_at, is_disconnected, decision }) in queued {
             if !is_disconnected && self.heard(id, epoch, from, received_at) {
                 metrics.false_deaths.add(1);
+            }
+            if let Some(active) = self.lock_active().as_mut().filter(|active| active.is_registered(id, epoch)) {
+                active.controller.note_impairments(id, &request.impairments, received_at.mono);
+                self.heartbeats.unreachable.lock().insert(id, active.controller.is_unreachable(id));
             }
             let reason = if request.want_shut_down { "the broker shut down" } else { "requested by the broker" };
             decision.complete(self.answer_for(&request, reason.into(), received_at));

@@ -7,6 +7,7 @@
 use parking_lot::Mutex;
 use protocol::{sorted::SortedSet, types::BrokerId};
 use raft::{Endpoint, VoterSet};
+use server_common::LockTimeout;
 
 use super::Quorum;
 
@@ -48,7 +49,8 @@ impl Quorum {
     /// known. It may have other listeners, too.
     #[must_use]
     pub fn address_of(&self, id: BrokerId) -> Option<(String, u16)> {
-        let replica = self.replica.lock();
+        // The caller's thread also serves health checks. A node whose metadata log hangs has nothing to send anyway.
+        let replica = self.replica.try_lock(LockTimeout::Long)?;
         let logged = || replica.raft.endpoints_of(id).iter().find(|endpoint| endpoint.name == self.here.listener);
         let endpoint = self.fallback.endpoint(id, replica.raft.voters()).or_else(logged)?;
         Some((endpoint.host.clone(), endpoint.port))

@@ -26,7 +26,7 @@ use raft::{
     snapshot::Retention,
     start::{RecoveryReason, StartError, StartMode, Stored, SyncMark, decide_start},
 };
-use server_common::{CommittedMetadata, MetadataCache, MetadataPosition, Notify, Outbox};
+use server_common::{CommittedMetadata, DiskLock, MetadataCache, MetadataPosition, Notify, Outbox};
 use storage::{
     Checkpoint, DiskError, Log, LogConfig, LogDir,
     disk::{Disk, replace_file, salvage_file},
@@ -155,7 +155,8 @@ pub fn load_quorum(
     };
     let quorum = Quorum {
         scrub_cursor: Mutex::default(),
-        replica: Mutex::new(replica),
+        overview: Mutex::new(replica.overview(None)),
+        replica: DiskLock::new(replica),
         exchange: Mutex::default(),
         election_times: <_>::default(),
         outbox,

@@ -63,6 +63,9 @@ const SYNC_AGAIN_MS: u64 = 1000;
 /// How long the other partitions of a link wait for the sync of one.
 const SYNC_OVERDUE_MS: u64 = 500;
 
+/// How long a partition pauses while its log directory blocks writes.
+const STALL_PAUSE_MS: u64 = 250;
+
 /// What a link needs to do its work.
 pub(super) struct LinkContext<'a> {
     pub(super) replicas: &'a ReplicaManager,
@@ -276,6 +279,9 @@ impl Link {
             self.moved.remove(&key);
             return self.session.leave(key);
         };
+        if partition.would_block_writer() {
+            return self.rest_while_stalled(key, around.now.mono);
+        }
         let Some(_entered) = self.progress.enter(key) else { return };
         match partition.next_fetch() {
             NextFetch::At(wanted) => match around.replicas.record_fetched_bytes(partition, 0, around.now.mono) {
@@ -303,6 +309,12 @@ impl Link {
     /// The end of the sync notifies the link, which ends the pause.
     fn rest_until_synced(&mut self, key: Key, now: Monotonic) {
         self.resting.insert(key, now.plus_ms(SYNC_AGAIN_MS));
+        self.session.leave(key);
+    }
+
+    /// Each partition of a stalled directory would block the link until it is [rescued](super::rescue).
+    fn rest_while_stalled(&mut self, key: Key, now: Monotonic) {
+        self.resting.insert(key, now.plus_ms(STALL_PAUSE_MS));
         self.session.leave(key);
     }
 
@@ -364,6 +376,10 @@ impl Link {
                 received.throttle = around.replicas.follower_rate(partition).map(|rate| rate.unsigned_abs() as usize);
             }
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
+            if partition.would_block_writer() {
+                self.rest_while_stalled(key, around.now.mono);
+                continue;
+            }
             let Some(entered) = self.progress.enter(key) else { break };
             let (fetched, effects) =
                 partition.handle_fetch_response(asked, &messages::leader_response(data), around.now);

@@ -45,7 +45,7 @@ use storage::{
     Assigned, Checkpoint, DeletedDir, Disk, DiskError, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties,
     SpaceLevel, SpaceStatus,
     disk::OpenFileLimits,
-    log_dir::{self, read_meta_properties},
+    log_dir::{self, DiskCall, read_meta_properties},
 };
 
 use crate::log_manager::{dirty_partitions::Changes, disk_space::SpaceWatch};
@@ -76,6 +76,10 @@ pub struct DataDir {
     is_familiar: AtomicBool,
     /// Each partition in it that is stalled has a clone.
     stalls: Stall,
+    /// Whether the last check found that no write completes.
+    blocks_writes: AtomicBool,
+    /// Whether it has been stalled long enough for a failover.
+    is_impaired: AtomicBool,
 }
 
 /// While this exists, a log directory counts as [stalled](DataDir::is_stalled).
@@ -97,6 +101,8 @@ impl DataDir {
             changes: Changes::default(),
             partitions: AtomicUsize::new(0),
             stalls: Stall::default(),
+            blocks_writes: AtomicBool::new(false),
+            is_impaired: AtomicBool::new(false),
             is_given_up: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
         }
@@ -128,9 +134,23 @@ impl DataDir {
         Arc::clone(&self.stalls)
     }
 
-    /// Whether one of its partitions has been waiting for the disk for long.
+    /// Whether one of its partitions has been waiting for the disk for long, or would have to.
     pub(crate) fn is_stalled(&self) -> bool {
-        Arc::strong_count(&self.stalls) > 1
+        Arc::strong_count(&self.stalls) > 1 || self.is_impaired()
+    }
+
+    /// Takes the result of the broker's [impairment](metadata::impairment) check.
+    pub fn note_check(&self, stalled: Option<DiskCall>, is_impaired: bool) {
+        self.blocks_writes.store(stalled == Some(DiskCall::Write), Ordering::Relaxed);
+        self.is_impaired.store(is_impaired, Ordering::Relaxed);
+    }
+
+    pub(crate) fn blocks_writes(&self) -> bool {
+        self.blocks_writes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_impaired(&self) -> bool {
+        self.is_impaired.load(Ordering::Relaxed)
     }
 
     /// The free and the total bytes of its disk, or -1 if they are not known.

@@ -140,6 +140,18 @@ impl Partition {
         self.dir().is_some_and(|dir| dir.is_stalled())
     }
 
+    /// Whether a write to its log directory would hang.
+    pub(crate) fn would_block_writer(&self) -> bool {
+        self.dir.load().as_ref().is_some_and(|dir| dir.blocks_writes())
+    }
+
+    /// Whether its log directory is impaired, and the metadata names another leader.
+    #[must_use]
+    pub fn has_failed_over(&self) -> bool {
+        self.dir.load().as_ref().is_some_and(|dir| dir.is_impaired())
+            && !self.with_assigned_state(|term| term.is_leader)
+    }
+
     /// Makes a change now or, if the partition is stalled, before the next access to it.
     pub(super) fn change_or_defer(
         &self,

@@ -48,6 +48,7 @@ pub enum AlterPartitionError {
     /// The recovery state does not exist, or the leader cannot be in it.
     InvalidRecoveryState,
     /// A member of the ISR is fenced, shutting down, not registered, or has restarted since the leader heard from it.
+    /// Or a new one is [impaired](super::impairments).
     IneligibleReplica,
     /// The change has been made, and the leader is another one now.
     NewLeader,
@@ -115,13 +116,18 @@ impl Controller {
         let index = request.partition_index;
         let partition = topic.partitions.get(&index).ok_or(AlterPartitionError::UnknownPartition)?;
         let wanted = self.check_isr(leader, partition, request)?;
+        let isr: Vec<_> = wanted.isr.iter().map(|member| member.broker_id).collect();
+        let configs = self.election_configs(topic);
+        if self.adds_needless_risk(partition, &isr, configs) {
+            return Err(AlterPartitionError::IneligibleReplica);
+        }
         let change = PartitionChange {
-            isr: wanted.isr.iter().map(|member| member.broker_id).collect(),
+            isr,
             recovery: wanted.recovery,
             is_leaders_wish: true,
             // A live leader never has to give way to a replica that is out of sync.
             election: Election::Online,
-            ..PartitionChange::new(self.image(), partition, self.election_configs(topic))
+            ..PartitionChange::new(self.image(), partition, configs)
         };
         let mut partition = partition.clone();
         if let Some(change) = change.record(topic.id, index) {

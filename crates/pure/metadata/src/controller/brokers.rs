@@ -319,6 +319,7 @@ impl Controller {
             is_caught_up,
             is_fenced: matches!(next, State::Fenced | State::ShutdownNow),
             should_shut_down: next == State::ShutdownNow,
+            is_unreachable: self.is_unreachable(id),
             ..BrokerHeartbeatResponse::default()
         };
         Ok(Outcome { atomic: false, ..Outcome::atomic(records, response) })

@@ -5,7 +5,7 @@
 use protocol::types::{BrokerId, Uuid};
 
 use super::{
-    Controller, Doubted, Outcome,
+    Controller, Doubted, Impairments, Outcome,
     partition_change::PartitionChange,
     unclean_recovery::{has_elr, is_isr_in_doubt},
 };
@@ -51,6 +51,7 @@ pub(super) struct ElectionConfigs<'a> {
     pub(super) unclean: bool,
     /// Brokers that get nothing new to lead.
     pub(super) doubted: &'a Doubted,
+    pub(super) impairments: &'a Impairments,
 }
 
 impl Controller {
@@ -199,6 +200,7 @@ impl Controller {
             new_rack: None,
             unclean: effective("unclean.leader.election.enable") == Some(Value::Boolean(true)),
             doubted: &self.doubted,
+            impairments: &self.impairments,
         }
     }
 }

@@ -20,13 +20,14 @@ use protocol::{
 };
 
 use super::{
-    Doubted,
+    Doubted, Impairments,
     leader_and_isr::ElectionConfigs,
     unclean_recovery::{has_elr, is_isr_in_doubt},
 };
 use crate::{
     Image,
     image::{LeaderRecoveryState, PartitionImage, directory},
+    impairment::Condition,
     racks::{ReplicaRacks, rack_of},
 };
 
@@ -78,6 +79,8 @@ pub(super) struct PartitionChange<'a> {
     pub(super) is_leaders_wish: bool,
     /// Brokers that keep the partitions that they lead, but get no new ones.
     pub(super) doubted: &'a Doubted,
+    /// Replicas that are elected only as a last resort.
+    pub(super) impairments: &'a Impairments,
 }
 
 /// The new leader.
@@ -110,6 +113,7 @@ impl<'a> PartitionChange<'a> {
             longest: Vec::new(),
             is_leaders_wish: false,
             doubted: configs.doubted,
+            impairments: configs.impairments,
         }
     }
 
@@ -160,7 +164,7 @@ impl<'a> PartitionChange<'a> {
 
     /// Whether a leader with the new ISR may commit records. It learns of a broker's new rack only after this change,
     /// so either rack counts.
-    fn can_commit(&self) -> bool {
+    pub(super) fn can_commit(&self) -> bool {
         let spans_enough = |new_rack: Option<(BrokerId, Option<&'a str>)>| {
             let rack = |id| new_rack.filter(|new| new.0 == id).map_or_else(|| rack_of(self.image, id), |new| new.1);
             ReplicaRacks::new(&self.replicas, &self.adding, rack).satisfy(self.min_racks, |id| self.isr.contains(&id))
@@ -174,7 +178,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Whether the broker is available and can lead.
-    fn can_lead(&self, broker: BrokerId) -> bool {
+    pub(super) fn can_lead(&self, broker: BrokerId) -> bool {
         self.leaves != Some(broker)
             && !self.is_passed_over(broker)
             && self.image.cluster.broker(broker).is_some_and(|registration| {
@@ -261,8 +265,13 @@ impl<'a> PartitionChange<'a> {
     fn elected(&self, elr: &SortedSet<BrokerId>) -> Elected {
         let in_sync = |broker| self.isr.contains(&broker) || self.isr.is_empty() && elr.contains(&broker);
         let preferred = self.replicas.first().filter(|_| self.election == Election::Preferred);
-        let mut candidates = preferred.into_iter().chain(&self.partition.leader).chain(&self.replicas);
-        let clean = candidates.find(|&&broker| in_sync(broker) && self.can_lead(broker));
+        let candidates = preferred.into_iter().chain(&self.partition.leader).chain(&self.replicas);
+        // An impaired leader is replaced only by an assessment, which first waits for the other brokers' reports.
+        let rank = |broker: &&BrokerId| match self.partition.leader == Some(**broker) {
+            true => Condition::Healthy,
+            false => self.impairments.condition(**broker, self.partition),
+        };
+        let clean = candidates.filter(|&&broker| in_sync(broker) && self.can_lead(broker)).min_by_key(rank);
         let was_last = |broker| self.partition.leader.is_none() || self.partition.isr == [broker];
         let is_emptied = !self.has_elr() && self.emptied.is_some_and(was_last);
         if let Some(leader) = clean.filter(|_| !is_emptied && !is_isr_in_doubt(self.partition)) {

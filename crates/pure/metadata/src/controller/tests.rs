@@ -19,6 +19,7 @@ mod alter_partition;
 mod brokers;
 mod configs;
 mod elections;
+mod impairments;
 mod kafka;
 mod known_bugs;
 mod log_dirs;

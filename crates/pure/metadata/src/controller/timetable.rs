@@ -171,6 +171,6 @@ impl Controller {
     #[must_use]
     pub fn next_due(&self, sessions: &Sessions, timetable: &Timetable) -> Monotonic {
         let others = [timetable.balance_at, timetable.note_time_at, timetable.sweep_at, self.next_expiry(sessions)];
-        others.into_iter().flatten().fold(timetable.unclean_at, Monotonic::min)
+        others.into_iter().chain([self.impairments.due]).flatten().fold(timetable.unclean_at, Monotonic::min)
     }
 }

@@ -165,12 +165,30 @@ fn a_follower_that_has_caught_up_is_waited_for_so_that_it_can_join() {
     fetch(&mut leader, FOLLOWERS[0], 6, 6, at(1));
     let proposal = leader.proposal().expect("a proposal").clone();
     assert_eq!(
-        leader.on_alter_partition_result(&proposal, &AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA)),
+        leader.on_alter_partition_result(&proposal, &AlterPartitionResult::Refused(ErrorCode::OPERATION_NOT_ATTEMPTED)),
         (false, ProposalOutcome::Dropped)
     );
     assert!(!leader.on_append(Offset(7), at(0)), "it has caught up a moment ago");
     let gone = |_| Some(BrokerLiveness { broker_epoch: 1, is_active: false });
     assert!(leader.brokers_changed(&gone), "it is fenced, and does not join");
+}
+
+#[test]
+fn a_rejected_follower_is_neither_waited_for_nor_proposed_until_the_next_check() {
+    let mut leader = leader(5);
+    leader.published(&FOLLOWERS, &[LEADER], 8);
+    fetch(&mut leader, FOLLOWERS[0], 5, 5, at(1));
+    let proposal = leader.proposal().expect("it has caught up").clone();
+    leader.on_alter_partition_result(&proposal, &AlterPartitionResult::Refused(ErrorCode::INELIGIBLE_REPLICA));
+    fetch(&mut leader, FOLLOWERS[0], 5, 5, at(2));
+    assert_eq!(leader.proposal(), None);
+    assert!(leader.on_append(Offset(6), at(2)));
+
+    assert!(leader.retry_rejected_followers());
+    fetch(&mut leader, FOLLOWERS[0], 5, 6, at(3));
+    assert!(leader.on_append(Offset(7), at(3)), "its disk may have stalled again");
+    fetch(&mut leader, FOLLOWERS[0], 7, 7, at(4));
+    assert!(leader.proposal().is_some());
 }
 
 #[test]

@@ -28,6 +28,23 @@ pub struct BrokerHeartbeatRequest {
     /// Log directories that accept no new replicas; null if unchanged.
     #[field(versions = "2+", tag = 1, nullable)]
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// Milena only: all impairments that the broker currently observes.
+    #[field(tag = 20000, ignorable)]
+    pub impairments: Vec<ImpairmentReport>,
+}
+
+/// A report that a broker is alive but cannot work. If that broker is the sender, a log directory has stalled.
+/// Otherwise the sender cannot reach its inter-broker listener.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct ImpairmentReport {
+    /// The impaired broker.
+    pub broker_id: BrokerId,
+    /// The epoch of its registration.
+    pub broker_epoch: i64,
+    /// The affected log directory; zero if all replicas of the broker are affected.
+    pub directory_id: Uuid,
+    /// Whether the fault has ended, but too recently to trust the broker again.
+    pub is_recovering: bool,
 }
 
 /// The answer to [`BrokerHeartbeatRequest`].
@@ -45,4 +62,7 @@ pub struct BrokerHeartbeatResponse {
     pub is_fenced: bool,
     /// Whether the broker may stop now.
     pub should_shut_down: bool,
+    /// Milena only: whether the broker's followers currently cannot reach it.
+    #[field(tag = 20000, ignorable)]
+    pub is_unreachable: bool,
 }

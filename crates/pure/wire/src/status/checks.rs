@@ -195,6 +195,41 @@ impl StalledFollower {
     pub const PARTITIONS_MAX: usize = 20;
 }
 
+/// The faults that a broker reports to the controller, so that leadership moves.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImpairmentCheck {
+    pub stalled_dirs: Vec<StalledDirectory>,
+    pub unreachable_brokers: Vec<UnreachableBroker>,
+}
+
+/// A log directory in which writes or fsyncs do not complete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StalledDirectory {
+    pub dir: String,
+    /// Whether it responds again, but has not done so for long enough to be trusted.
+    pub is_recovering: bool,
+}
+
+/// Another broker, whose inter-broker listener does not respond.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreachableBroker {
+    pub broker: BrokerId,
+    /// Whether it responds again, but has not done so for long enough to be trusted.
+    pub is_recovering: bool,
+}
+
+/// A line of a node's file that has no effect, because a dynamic cluster default differs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OverriddenConfig {
+    /// The name of the cluster default.
+    pub name: String,
+    /// The name in the file, which may use another unit.
+    pub static_name: String,
+    /// In the unit of the cluster default.
+    pub static_value: String,
+    pub dynamic_value: String,
+}
+
 /// The numbers of ACLs whose host is an address range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AclRanges {

@@ -29,6 +29,9 @@ structs! {
         13: mirrors,
         14: set_aside,
         15: acl_ranges,
+        16: impairments,
+        17: overridden_configs,
+        18: rack,
     }
     AclRanges { 0: denials, 1: ignored_grants }
     Bounded<T> { 0: items, 1: omitted }
@@ -56,6 +59,10 @@ structs! {
         7: attempts, 8: duration_ms, 9: last_attempt_age_ms, 10: partition,
     }
     StalledFollower { 0: follower, 1: partitions, 2: last_fetch_age_ms }
+    ImpairmentCheck { 0: stalled_dirs, 1: unreachable_brokers }
+    OverriddenConfig { 0: name, 1: static_name, 2: static_value, 3: dynamic_value }
+    StalledDirectory { 0: dir, 1: is_recovering }
+    UnreachableBroker { 0: broker, 1: is_recovering }
 
     StorageStatus { 0: remote_failure, 1: untracked_segments, 2: uncompacted }
     RemoteStorageFailure { 0: reason, 1: duration_ms, 2: disk_full_in_ms, 3: unreadable }

@@ -70,7 +70,7 @@ impl Registry {
 /// See the [module](self). Only one task may use it.
 #[derive(Debug)]
 pub struct Socket {
-    stream: TcpStream,
+    stream: Arc<TcpStream>,
     readiness: Arc<Readiness>,
     pool: Arc<Pool>,
 }
@@ -93,10 +93,16 @@ impl Socket {
     /// # Errors
     /// The system has no memory to watch it.
     pub fn new(stream: TcpStream, pool: &Arc<Pool>) -> io::Result<Self> {
-        let socket = Self { stream, readiness: Arc::default(), pool: Arc::clone(pool) };
+        let socket = Self { stream: Arc::new(stream), readiness: Arc::default(), pool: Arc::clone(pool) };
         pool.sockets.set(socket.token(), Some(Arc::clone(&socket.readiness)));
         epoll::add(&pool.epoll, &socket, EventData::new_u64(socket.token() as u64), EventFlags::ONESHOT)?;
         Ok(socket)
+    }
+
+    /// A handle with which another thread can shut the connection down.
+    #[must_use]
+    pub fn downgrade(&self) -> std::sync::Weak<TcpStream> {
+        Arc::downgrade(&self.stream)
     }
 
     fn token(&self) -> usize {

@@ -93,6 +93,9 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
         logs: Some(logs),
         recurring_failures: Some(node.replicas.failures.report(&node.image(), node.broker_id, now)),
         stalled_followers: Some(checks.stalled_followers()),
+        impairments: node.impairments.found(),
+        overridden_configs: Some(node.metadata_cache.config_layers(&node.image()).overridden_by_default()),
+        rack: node.config.rack.clone(),
         ..aged(network.node)
     };
     StatusReport { node: status, relayed: network.relayed.into_iter().map(aged).collect() }

@@ -213,7 +213,10 @@ impl FetchOperation {
     ) -> Option<Result<Arc<Partition>, ErrorCode>> {
         let Some(lock_timeout) = self.lock_timeout() else {
             let allowed = permissions.map_or(Ok(()), |permissions| check_read(permissions, topic));
-            return Some(allowed.and_then(|()| find_partition(replicas, permissions, topic, *partition)));
+            let found = allowed.and_then(|()| find_partition(replicas, permissions, topic, *partition));
+            // A consumer would wait in vain for records that this replica cannot append.
+            let has_failed_over = found.as_ref().is_ok_and(|partition| partition.has_failed_over());
+            return Some(if has_failed_over { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { found });
         };
         let found = replicas.topics.find_within(topic, *partition, lock_timeout);
         let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();

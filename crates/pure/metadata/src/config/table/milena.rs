@@ -19,6 +19,9 @@ configs! { pub(super) static BROKER, Milena:
     "milena.http.listener", String, "", Any, ReadOnly, Works,
         "Address of the HTTP server for metrics and health checks, as `host:port`, or `:port` for all interfaces; \
          empty for none.";
+    "milena.impairment.detection.enable", Boolean, "true", Any, ClusterWide, Works,
+        "Whether leadership moves away from a broker that is alive, but has a stalled log directory or cannot be \
+         reached by its followers. Detection takes about `broker.session.timeout.ms`.";
     "milena.metrics.per.partition", Boolean, "true", Any, ClusterWide, Works,
         "Whether `/metrics` has series for every partition: log size and offsets, replica counts, follower lag and \
          consumer lag. Disable it on brokers with many partitions. Broker and topic totals remain, as do the series \

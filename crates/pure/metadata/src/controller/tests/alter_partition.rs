@@ -17,7 +17,7 @@ fn world() -> World {
 }
 
 /// The request of the leader of `t` for this ISR, with the present epochs of the partition and the brokers.
-fn wish(world: &World, isr: &[i32]) -> RequestPartitionData {
+pub(super) fn wish(world: &World, isr: &[i32]) -> RequestPartitionData {
     let partition = world.partition("t", 0);
     RequestPartitionData {
         leader_epoch: partition.leader_epoch,
@@ -30,7 +30,7 @@ fn wish(world: &World, isr: &[i32]) -> RequestPartitionData {
     }
 }
 
-fn alter(world: &mut World, leader: i32, wish: RequestPartitionData) -> ResponsePartitionData {
+pub(super) fn alter(world: &mut World, leader: i32, wish: RequestPartitionData) -> ResponsePartitionData {
     let topic_id = world.controller.image().topics.id("t").unwrap();
     let request = AlterPartitionRequest {
         broker_id: BrokerId(leader),

@@ -1,0 +1,86 @@
+//! Closes connections whose requests hang on a stalled disk after a [failover](broker::impairments).
+//!
+//! The connection's own thread may be blocked in the kernel, so another one shuts the socket down. The client then
+//! refreshes its metadata, and finds the new leader.
+
+use std::{
+    net::{Shutdown, TcpStream},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use protocol::{sorted::SortedMap, types::Monotonic};
+
+use super::Shared;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Stands for the time since which a connection has waited, while it has no request in progress.
+const IDLE: u64 = u64::MAX;
+
+/// The connections of the broker's listeners, by their numbers.
+#[derive(Debug, Default)]
+pub struct Waits(Mutex<SortedMap<u64, Arc<Wait>>>);
+
+/// How long one connection has waited for its next response.
+#[derive(Debug)]
+pub(super) struct Wait {
+    since: AtomicU64,
+    is_abandoned: AtomicBool,
+    stream: Weak<TcpStream>,
+}
+
+impl Wait {
+    pub(super) fn new(stream: Weak<TcpStream>) -> Arc<Self> {
+        Arc::new(Self { since: AtomicU64::new(IDLE), is_abandoned: AtomicBool::new(false), stream })
+    }
+
+    pub(super) fn note_request(&self, now: Monotonic) {
+        if self.since.load(Ordering::Relaxed) == IDLE {
+            self.since.store(now.0, Ordering::Relaxed);
+        }
+    }
+
+    /// Restarts the wait after responses were sent. `None` if no request is left.
+    pub(super) fn restart(&self, now: Option<Monotonic>) {
+        self.since.store(now.map_or(IDLE, |now| now.0), Ordering::Relaxed);
+    }
+
+    /// Whether the client has been disconnected. It has probably sent its remaining requests again since.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.is_abandoned.load(Ordering::Relaxed)
+    }
+}
+
+impl Waits {
+    pub(super) fn insert(&self, number: u64, wait: &Arc<Wait>) {
+        self.0.lock().insert(number, Arc::clone(wait));
+    }
+
+    pub(super) fn remove(&self, number: u64) {
+        self.0.lock().remove(&number);
+    }
+
+    /// Returns how many connections it has closed.
+    fn abandon(&self, before: Monotonic) -> usize {
+        let all = self.0.lock();
+        let overdue = all.values().filter(|wait| wait.since.load(Ordering::Relaxed) <= before.0);
+        let new = overdue.filter(|wait| !wait.is_abandoned.swap(true, Ordering::Relaxed));
+        new.filter_map(|wait| wait.stream.upgrade()?.shutdown(Shutdown::Both).ok()).count()
+    }
+}
+
+/// Runs until the future is dropped.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let before = shared.node.impairments.abandons_before(shared.clock.mono());
+        if let Some(connections @ 1..) = before.map(|before| shared.waits.abandon(before)) {
+            tracing::warn!(connections, "closed connections whose requests were waiting for a stalled disk");
+        }
+    }
+}
