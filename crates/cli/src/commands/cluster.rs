@@ -193,7 +193,7 @@ fn print_report(
     out.title(&format!("Cluster {}", cluster.id))?;
     out.line("")?;
     let (is_quiet, checking) = (problems.is_empty() && snapshot.missing.is_empty(), report.checking_logs());
-    match Verdict::of(report, &[]).catching_up {
+    match Verdict::of(report, &health::Criteria::default()).catching_up {
         0 if is_quiet && !checking.is_empty() => {}
         partitions @ 1.. if is_quiet => {
             out.title(&format!("? not healthy yet: {}", wait::catching_up(partitions)))?;

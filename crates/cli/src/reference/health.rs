@@ -14,13 +14,14 @@ const INTRODUCTION: &str = "\
 
 | Verdict | Condition | JSON |
 |---|---|---|
-| Unhealthy | A problem has the severity `stopped` or `at_risk` | `problems` |
+| Unhealthy | A problem has the severity `stopped` or `at_risk`, and is not advisory | `problems` |
 | Unknown | A node did not respond, or you lack an ACL | `unanswered` |
 | Not healthy yet | A broker is still checking its logs | `brokers[].has_unchecked_logs` in `cluster describe` |
 | Not healthy yet | A replica has caught up, but has not rejoined the ISR | `catching_up_partitions` in `cluster wait` |
 | Healthy | None of the above | `healthy` is `true` |
 
 `milena cluster wait` exits with 0 only when the cluster is healthy. To disregard a problem, pass `--ignore KIND`.
+Notes and *advisory* problems, which describe a setup rather than an incident, count only with `--fail-on KIND`.
 
 ## Severities
 
@@ -49,7 +50,7 @@ Each node serves these on `milena.http.listener`. A passing check returns status
 |---|---|---|---|
 | `/health?live` | `milena health --live` | Startup has not failed, and the metadata log and at least one log directory work | Liveness probe |
 | `/health` | `milena health` | The node has joined its cluster and accepts clients | Container health check |
-| `/health?in-sync` | `milena health --in-sync` | The node's replicas are in sync | Readiness probe |
+| `/health?in-sync` | `milena health --in-sync` | The node is in contact with the quorum, is not impaired, and its replicas are in sync | Readiness probe |
 
 The in-sync check ignores leaderless partitions and replicas that a reassignment is adding. A failing remote store, or a
 certificate that expires while the node runs, only adds a warning to the response, because a restart would not help.
@@ -69,6 +70,8 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::OperationFails => "coordinator-not-available",
         Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "mirror-is-failing-or-lagging",
         Kind::DiskFailed => "failed-or-hung-disk",
+        Kind::BrokerImpaired => "impaired-broker",
+        Kind::ConfigOverridden => "overridden-configs",
         Kind::DiskFull => "disk-full",
         Kind::RecordsDamaged => "corrupt-records",
         Kind::CompactionFails => "retention-or-compaction-does-not-free-space",
@@ -80,7 +83,7 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::TransactionOpen => "stuck-transactions",
         Kind::DeliveryLimitReached | Kind::RecordsMissed | Kind::OffsetsBeyondEnd => "missing-or-duplicate-records",
         Kind::BrokerUnused | Kind::ReplicasInOneRack => "uneven-load",
-        Kind::TooFewRacks => "too-few-racks",
+        Kind::TooFewRacks | Kind::RackLossStopsWrites => "too-few-racks",
         Kind::AclsIgnored => "ignored-acls",
     }
 }
@@ -91,7 +94,8 @@ fn health_page() {
     for &kind in Kind::ALL {
         let link = format!("[`{}`](../guides/troubleshooting.md#{})", kind.key(), anchor(kind));
         let severities = kind.severities().iter().map(|severity| format!("`{}`", severity.key())).collect::<Vec<_>>();
-        out.push_str(&row(&[&link, &severities.join(" or "), kind.summary()]));
+        let severities = severities.join(" or ") + if kind.is_advisory() { ", advisory" } else { "" };
+        out.push_str(&row(&[&link, &severities, kind.summary()]));
     }
     out.push_str(ENDPOINTS);
     page::check("health", "crates/clients/health/src/problems/kind.rs", &out);

@@ -8,6 +8,7 @@ use health::Kind;
 mod acls;
 mod brokers;
 mod clients;
+mod configs;
 mod controllers;
 mod disks;
 mod findings;
@@ -26,7 +27,11 @@ fn tests_of(kind: Kind) -> &'static str {
         Kind::PartitionsOffline | Kind::ProducersRefused | Kind::BrokerDown | Kind::ReplicasMissing => {
             "remedies/brokers.rs"
         }
-        Kind::SharedAddress | Kind::BrokerUnused | Kind::ReplicasInOneRack | Kind::TooFewRacks => "remedies/layout.rs",
+        Kind::SharedAddress
+        | Kind::BrokerUnused
+        | Kind::ReplicasInOneRack
+        | Kind::TooFewRacks
+        | Kind::RackLossStopsWrites => "remedies/layout.rs",
         Kind::DiskFailed | Kind::DiskFull | Kind::CompactionFails => "remedies/disks.rs",
         Kind::GroupsBehind
         | Kind::GroupsAbandoned
@@ -34,10 +39,11 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::RecordsMissed
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
+        Kind::ConfigOverridden => "remedies/configs.rs",
         Kind::ConnectionsFail => "remedies/findings.rs",
         Kind::RecordsDamaged => "remedies/repairs.rs",
         Kind::GroupsWithoutMembers | Kind::DeliveryLimitReached => "remedies/group_progress.rs",
-        Kind::FollowerStalled | Kind::OperationFails => "remedies/operations.rs",
+        Kind::FollowerStalled | Kind::BrokerImpaired | Kind::OperationFails => "remedies/operations.rs",
         Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "remedies/mirrors.rs",
         Kind::ClientsThrottled => "quotas.rs",
         Kind::RemoteStorageFails => "store_failures.rs",

@@ -11,7 +11,7 @@ use protocol::{
     status::{
         Bounded, CertificateStatus, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, LogCheck, LogFault,
         LogFaultKind, NodeStatus, PeerFailure, RecurringFailure, RepairState, RepairStatus, RepairTotals,
-        StalledFollower,
+        StalledDirectory, StalledFollower, UnreachableBroker,
     },
     types::{BrokerId, LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid},
 };
@@ -142,6 +142,16 @@ impl ClusterSnapshot {
         self.status(from).peer_failures.get_or_insert_default().push(failure);
     }
 
+    pub(crate) fn report_unreachable(&mut self, from: i32, to: i32) {
+        let report = UnreachableBroker { broker: BrokerId(to), is_recovering: false };
+        self.status(from).impairments.get_or_insert_default().unreachable_brokers.push(report);
+    }
+
+    pub(crate) fn stall_directory(&mut self, id: i32) {
+        let stalled = StalledDirectory { dir: "/data".to_owned(), is_recovering: false };
+        self.status(id).impairments.get_or_insert_default().stalled_dirs.push(stalled);
+    }
+
     pub(crate) fn fail_directory(&mut self, id: i32, fault: DirectoryFault) {
         self.status(id).directories.as_mut().unwrap().faults.push(fault);
     }
@@ -161,6 +171,10 @@ impl ClusterSnapshot {
 
     pub(crate) fn fill_disk(&mut self, id: i32, topic: &str) {
         self.brokers.dirs.insert(BrokerId(id), vec![dir_with(Some(0), &[(topic, 7)])]);
+    }
+
+    pub(crate) fn place_replica(&mut self, id: i32, dir: &str, topic: &str) {
+        self.brokers.dirs.insert(BrokerId(id), vec![LogDir { path: dir.to_owned(), ..dir_with(None, &[(topic, 7)]) }]);
     }
 
     pub(crate) fn fail_replication(&mut self, follower: i32, topic: &str) {

@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use client::{Admin, Connection, admin::ClusterNode, connection::ConnectError};
-use protocol::{sorted::SortedMap, types::BrokerId};
+use protocol::{
+    sorted::SortedMap,
+    status::{NodeStatus, Sections},
+    types::BrokerId,
+};
+use tokio::time::timeout;
 
 use super::{Brokers, join_all, render};
 
@@ -19,23 +24,40 @@ pub(crate) struct FailedHandshake {
     pub(crate) is_expired: bool,
 }
 
+async fn connect(admin: &Admin, broker: &ClusterNode, within: Duration) -> Result<Connection, ConnectError> {
+    let ClusterNode { host, port, .. } = broker;
+    let mut options = admin.cluster().options().connect.clone();
+    options.connect_timeout = within;
+    let is_ipv6 = host.contains(':') && !host.starts_with('[');
+    let address = if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    Connection::connect(&address, &options).await
+}
+
+/// The statuses of those brokers that report a stalled disk. Such a broker may be fenced, and serve no other request.
+pub(crate) async fn stalled(admin: &Admin, brokers: Vec<&ClusterNode>) -> Vec<NodeStatus> {
+    let request = async |broker: &ClusterNode| {
+        let connection = connect(admin, broker, SILENT_TIMEOUT).await.ok()?;
+        let status =
+            timeout(SILENT_TIMEOUT, connection.node_status(broker.id, Sections::CHECKS)).await.ok()?.ok()?.node;
+        // Another broker may have taken over the address.
+        (status.node_id == broker.id && !status.impairments.as_ref()?.stalled_dirs.is_empty()).then_some(status)
+    };
+    join_all(brokers.into_iter().map(request)).await.into_iter().flatten().collect()
+}
+
 /// Opens a new connection to each broker, and returns the failures.
 pub(crate) async fn failures(
     admin: &Admin,
     brokers: Vec<&ClusterNode>,
     within: Duration,
 ) -> SortedMap<BrokerId, FailedHandshake> {
-    let mut options = admin.cluster().options().connect.clone();
-    options.connect_timeout = within;
-    let attempts = brokers.into_iter().map(async |ClusterNode { id, host, port, .. }| {
-        let is_ipv6 = host.contains(':') && !host.starts_with('[');
-        let address = if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let error = Connection::connect(&address, &options).await.err()?;
+    let attempts = brokers.into_iter().map(async |broker| {
+        let error = connect(admin, broker, within).await.err()?;
         let is_expired = match &error {
             ConnectError::Tls { error, .. } => tls::HandshakeFailure::of(error) == Some(tls::HandshakeFailure::Expired),
             _ => false,
         };
-        Some((*id, FailedHandshake { error: error.to_string(), is_expired }))
+        Some((broker.id, FailedHandshake { error: error.to_string(), is_expired }))
     });
     join_all(attempts).await.into_iter().flatten().collect()
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tools_common::ToJson;
 
 use super::{
-    ClusterReport, ClusterSnapshot, Impact, Missing, Part, Problem, ProblemText, Sentence, Verdict,
+    ClusterReport, ClusterSnapshot, Criteria, Impact, Missing, Part, Problem, ProblemText, Sentence, Verdict,
     partitions::{Health, State, Why},
 };
 
@@ -97,7 +97,7 @@ impl ToJson for ClusterReport {
             })
         });
         json!({
-            "healthy": Verdict::of(self, &[]).once_logs_are_checked(self).is_healthy(),
+            "healthy": Verdict::of(self, &Criteria::default()).once_logs_are_checked(self).is_healthy(),
             "problems": problems.iter().map(problem).collect::<Vec<_>>(),
             "unanswered": snapshot.missing.iter().map(missing).collect::<Vec<_>>(),
             "cluster_id": cluster.id,

@@ -66,7 +66,7 @@ pub use settings::{MinIsr, TopicSettings};
 pub use snapshot::{BrokerLoad, ClusterSnapshot};
 pub use timeouts::response_timeout;
 pub use total::Total;
-pub use verdict::Verdict;
+pub use verdict::{Criteria, Verdict};
 pub use wait::{check_stop, wait_until_healthy};
 
 /// The states of a transaction that has not ended.

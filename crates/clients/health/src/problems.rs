@@ -12,9 +12,11 @@ use super::{ClusterSnapshot, partitions::Why};
 pub mod acls;
 pub mod certificates;
 pub mod clients;
+pub mod configs;
 pub mod connections;
 pub(crate) mod disk_space;
 pub mod disks;
+pub mod impairments;
 mod kind;
 pub mod layout;
 pub mod logs;
@@ -50,9 +52,11 @@ pub enum Detail {
     Acl(acls::AclProblem),
     Certificate(certificates::CertificateProblem),
     Client(clients::ClientProblem),
+    Config(configs::OverriddenConfigs),
     Connection(connections::ConnectionProblem),
     Disk(disks::DiskProblem),
     DiskSpace(disk_space::SpaceProblem),
+    Impairment(impairments::ImpairmentProblem),
     Layout(layout::LayoutProblem),
     Log(logs::LogProblem),
     Mirror(mirrors::MirrorProblem),
@@ -69,9 +73,11 @@ pub enum Remedy {
     Acl(acls::AclRemedy),
     Certificate(certificates::CertificateRemedy),
     Client(clients::ClientRemedy),
+    Config(configs::SetDefaults),
     Connection(connections::ConnectionRemedy),
     Disk(disks::DiskRemedy),
     DiskSpace(disk_space::SpaceRemedy),
+    Impairment(impairments::ImpairmentRemedy),
     Layout(layout::LayoutRemedy),
     Log(logs::LogRemedy),
     Mirror(mirrors::MirrorRemedy),
@@ -102,9 +108,11 @@ impl Problem {
             Detail::Acl(_) => Kind::AclsIgnored,
             Detail::Certificate(problem) => problem.kind(),
             Detail::Client(problem) => problem.kind(),
+            Detail::Config(_) => Kind::ConfigOverridden,
             Detail::Connection(_) => Kind::ConnectionsFail,
             Detail::Disk(_) => Kind::DiskFailed,
             Detail::DiskSpace(problem) => problem.kind(),
+            Detail::Impairment(_) => Kind::BrokerImpaired,
             Detail::Layout(problem) => problem.kind(),
             Detail::Log(_) => Kind::RecordsDamaged,
             Detail::Mirror(problem) => problem.kind(),
@@ -121,12 +129,14 @@ impl Problem {
 pub(crate) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let causes = RootCauses::of(snapshot);
     let outages = replication::outages(&snapshot.unhealthy).into_iter();
+    let outages = outages.filter(|outage| !impairments::explains(snapshot, outage));
     let (of_full_disks, outages) = outages.partition::<Vec<_>, _>(|outage| outage.why == Why::DiskFull);
     let reported = outages.iter().flat_map(|outage| outage.brokers.iter().copied()).collect();
 
     let mut all = certificates::expiring(snapshot);
     all.extend(quorum::no_controller(snapshot, &causes));
     all.extend(layout::shared_addresses(snapshot));
+    all.extend(impairments::problems(snapshot));
     all.extend(connections::problems(snapshot));
     all.extend(disks::directory_faults(snapshot));
     all.extend(logs::problems(snapshot));
@@ -148,6 +158,8 @@ pub(crate) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(acls::problems(snapshot));
     all.extend(quotas::problems(snapshot));
     all.extend(racks::problems(snapshot));
+    all.extend(racks::fatal_losses(snapshot));
+    all.extend(configs::overridden(snapshot));
     all.extend(layout::imbalances(snapshot));
     debug_assert!(all.iter().all(|it| it.kind().severities().contains(&it.severity)), "undocumented severity: {all:?}");
     all.sort_by_key(|problem| problem.severity);

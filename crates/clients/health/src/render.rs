@@ -19,9 +19,11 @@ mod acls;
 mod can_stop;
 mod certificates;
 mod clients;
+mod configs;
 mod connections;
 mod disk_space;
 mod disks;
+mod impairments;
 mod layout;
 pub(crate) mod logs;
 mod mirrors;
@@ -51,9 +53,11 @@ impl Problem {
             Detail::Acl(problem) => acls::describe(problem),
             Detail::Certificate(problem) => certificates::describe(problem),
             Detail::Client(problem) => clients::describe(problem),
+            Detail::Config(problem) => configs::describe(problem),
             Detail::Connection(problem) => connections::describe(problem),
             Detail::Disk(problem) => disks::describe(problem),
             Detail::DiskSpace(problem) => disk_space::describe(problem),
+            Detail::Impairment(problem) => impairments::describe(problem),
             Detail::Layout(problem) => layout::describe(problem),
             Detail::Log(problem) => logs::describe(problem),
             Detail::Mirror(problem) => mirrors::describe(problem),
@@ -76,9 +80,11 @@ fn advise(remedy: &Remedy) -> Sentence {
         Remedy::Acl(remedy) => acls::advise(*remedy),
         Remedy::Certificate(remedy) => certificates::advise(remedy),
         Remedy::Client(remedy) => clients::advise(remedy),
+        Remedy::Config(remedy) => configs::advise(remedy),
         Remedy::Connection(remedy) => connections::advise(*remedy),
         Remedy::Disk(remedy) => disks::advise(remedy),
         Remedy::DiskSpace(remedy) => disk_space::advise(remedy),
+        Remedy::Impairment(remedy) => impairments::advise(*remedy),
         Remedy::Layout(remedy) => layout::advise(*remedy),
         Remedy::Log(remedy) => logs::advise(remedy),
         Remedy::Mirror(remedy) => mirrors::advise(remedy),

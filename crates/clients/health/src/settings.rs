@@ -6,7 +6,7 @@ use client::{
 };
 use metadata::{
     mirror::{TOPIC_CONFIG, TopicMirror, TopicState},
-    racks::MIN_INSYNC_RACKS,
+    racks::{MIN_INSYNC_RACKS, ReplicaRacks},
 };
 use protocol::{sorted::SortedMap, types::BrokerId};
 
@@ -46,6 +46,17 @@ impl MinIsr {
     /// Without a requirement on racks.
     pub const fn of(replicas: usize) -> Self {
         Self { replicas, racks: 1 }
+    }
+
+    /// Whether the replicas `in_sync` can acknowledge writes after some brokers are lost.
+    pub(crate) fn is_met_without(
+        self,
+        in_sync: &[BrokerId],
+        racks: &ReplicaRacks,
+        is_lost: impl Fn(BrokerId) -> bool,
+    ) -> bool {
+        in_sync.iter().filter(|id| !is_lost(**id)).count() >= self.replicas
+            && racks.satisfy(self.racks, |id| !is_lost(id) && in_sync.contains(&id))
     }
 }
 

@@ -14,6 +14,22 @@ pub struct Verdict {
     pub catching_up: usize,
 }
 
+/// Changes which problems count. By default, all do except notes and [advisory](Kind::is_advisory) kinds.
+#[derive(Clone, Debug, Default)]
+pub struct Criteria {
+    pub ignore: Vec<Kind>,
+    /// These count at any severity.
+    pub fail_on: Vec<Kind>,
+}
+
+impl Criteria {
+    fn counts(&self, problem: &Problem) -> bool {
+        let kind = problem.kind();
+        let by_default = problem.severity != Severity::Note && !kind.is_advisory();
+        self.fail_on.contains(&kind) || by_default && !self.ignore.contains(&kind)
+    }
+}
+
 impl ClusterReport {
     /// The brokers that have not checked all their logs, and may yet find gaps.
     #[must_use]
@@ -24,13 +40,12 @@ impl ClusterReport {
 }
 
 impl Verdict {
-    /// Judges a report. Notes do not count, and neither do problems of the `ignored` kinds.
+    /// Evaluates a report.
     #[must_use]
-    pub fn of(report: &ClusterReport, ignored: &[Kind]) -> Self {
-        let counts = |problem: &&Problem| problem.severity != Severity::Note && !ignored.contains(&problem.kind());
+    pub fn of(report: &ClusterReport, criteria: &Criteria) -> Self {
         let unhealthy = report.snapshot.unhealthy.iter().map(|one| &one.health);
         Self {
-            problems: report.problems.iter().filter(counts).cloned().collect(),
+            problems: report.problems.iter().filter(|problem| criteria.counts(problem)).cloned().collect(),
             missing: report.snapshot.missing.clone(),
             catching_up: unhealthy.filter(|health| health.state != State::Moving && health.has_caught_up()).count(),
         }

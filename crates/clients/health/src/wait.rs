@@ -7,7 +7,7 @@ use protocol::types::BrokerId;
 use tokio::time::{Instant, sleep};
 use tools_common::Error;
 
-use super::{Blocker, ClusterSnapshot, Impact, Kind, Verdict, can_stop, describe_with};
+use super::{Blocker, ClusterSnapshot, Criteria, Impact, Kind, Verdict, can_stop, describe_with};
 
 /// How long one attempt waits for a silent broker, so that the next can try another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// The last attempt could not describe the cluster.
 pub async fn wait_until_healthy(
     options: &ClusterOptions,
-    ignored: &[Kind],
+    criteria: &Criteria,
     overdue: Duration,
     timeout: Duration,
     mut on_retry: impl FnMut(&Result<Verdict, AdminError>),
@@ -32,7 +32,7 @@ pub async fn wait_until_healthy(
     (options.connect.connect_timeout, options.connect.request_timeout) = (patience, patience);
     loop {
         let attempt = Instant::now();
-        let result = verdict(&options, ignored, overdue).await;
+        let result = verdict(&options, criteria, overdue).await;
         let is_final = match &result {
             Ok(verdict) => verdict.is_healthy() || verdict.lacks_only_permissions(),
             Err(error) => is_authentication_failure(error),
@@ -48,11 +48,11 @@ pub async fn wait_until_healthy(
 }
 
 /// Uses new connections, like a client that starts now.
-async fn verdict(options: &ClusterOptions, ignored: &[Kind], overdue: Duration) -> Result<Verdict, AdminError> {
+async fn verdict(options: &ClusterOptions, criteria: &Criteria, overdue: Duration) -> Result<Verdict, AdminError> {
     let admin = Admin::new(Cluster::connect(options.clone()).await?);
     let report = describe_with(&admin, overdue).await?;
-    let verdict = Verdict::of(&report, ignored);
-    Ok(if ignored.contains(&Kind::RecordsDamaged) { verdict } else { verdict.once_logs_are_checked(&report) })
+    let verdict = Verdict::of(&report, criteria);
+    Ok(if criteria.ignore.contains(&Kind::RecordsDamaged) { verdict } else { verdict.once_logs_are_checked(&report) })
 }
 
 /// Whether all bootstrap servers have rejected the credentials.

@@ -8,7 +8,7 @@ use clap::{
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use client::admin::AdminError;
-use health::{Fact, Kind, ProblemText, Verdict, wait_until_healthy};
+use health::{Criteria, Fact, Kind, ProblemText, Verdict, wait_until_healthy};
 use tools_common::ToJson as _;
 
 use super::{Overdue, print_problems};
@@ -19,6 +19,9 @@ pub(super) struct Wait {
     /// Ignore problems of this kind; may be repeated
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kinds())]
     ignore: Vec<Kind>,
+    /// Also wait for notes and advisory problems of this kind; may be repeated
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kinds(), hide_possible_values = true)]
+    fail_on: Vec<Kind>,
     /// How long to wait, such as 90s or 1h; a plain number means seconds
     // It replaces the option of all commands, so it needs the same name and type.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = crate::units::limit)]
@@ -42,7 +45,8 @@ pub(super) async fn run(context: &mut Context, wait: &Wait) -> Result<()> {
         }
         shown = awaited.into_iter().map(|(key, _)| key).collect();
     };
-    let last = wait_until_healthy(&options, &wait.ignore, wait.overdue.overdue, wait.timeout, on_retry).await;
+    let criteria = Criteria { ignore: wait.ignore.clone(), fail_on: wait.fail_on.clone() };
+    let last = wait_until_healthy(&options, &criteria, wait.overdue.overdue, wait.timeout, on_retry).await;
     let waited_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
     let verdict = last.context("cannot determine whether the cluster is healthy")?;
     if context.out.is_json() {

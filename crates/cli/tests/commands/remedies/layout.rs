@@ -34,6 +34,20 @@ fn a_new_broker_gets_partitions_and_a_drained_one_is_removed() {
 }
 
 #[test]
+fn a_rack_whose_loss_would_stop_writes_is_named() {
+    let mut site = Site::new(&[1, 3, 4]);
+    for (id, roles, rack) in [(1, COMBINED, "a"), (2, BROKER, "a"), (3, COMBINED, "b"), (4, COMBINED, "c")] {
+        site.add(id, roles, &format!("broker.rack={rack}"));
+    }
+    site.wait_for_brokers(4);
+    site.create("older", "--replica-assignment 1:2:3 -c milena.min.insync.racks=2");
+    let problem = site.problem("rack_loss_stops_writes", "Losing rack b would stop writes to 1 partition of older");
+    site.ok("cluster wait --ignore disk_full");
+    problem.follow_and_agree("cluster balance");
+    site.recovers_from("rack_loss_stops_writes");
+}
+
+#[test]
 fn a_wrong_advertised_address_is_named() {
     let mut site = Site::of(&[1], &[]);
     site.add(2, BROKER, &format!("advertised.listeners=PLAINTEXT://{}", site.address(1)));

@@ -61,21 +61,51 @@ fn proxy(port: u16, gate: Arc<RwLock<()>>) -> u16 {
     own_port
 }
 
+/// Adds a node whose inter-broker listener is behind a proxy. Clients and the controller do not use that.
+fn add_behind_proxy(site: &mut Site, id: i32, gate: &Arc<RwLock<()>>, more: &str) {
+    let (roles, controller) = if id == 1 {
+        (COMBINED, format!(",CONTROLLER://{}", site.controller_address(1)))
+    } else {
+        (BROKER, String::new())
+    };
+    let (clients, port) = (site.address(id), free_port());
+    let settings = format!(
+        "listeners=PLAINTEXT://{clients},INTERNAL://127.0.0.1:{port}{controller}\n\
+         advertised.listeners=PLAINTEXT://{clients},INTERNAL://127.0.0.1:{}\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         inter.broker.listener.name=INTERNAL\nreplica.lag.time.max.ms=600000\n{more}",
+        proxy(port, Arc::clone(gate))
+    );
+    site.add(id, roles, &settings);
+}
+
+#[test]
+fn an_unreachable_leader_is_named_and_can_be_stopped() {
+    let (mut site, gate) = (Site::new(&[1]), Arc::new(RwLock::new(())));
+    for (id, gate) in [(1, &Arc::default()), (2, &gate), (3, &Arc::default())] {
+        add_behind_proxy(&mut site, id, gate, "");
+    }
+    site.wait_for_brokers(3);
+    site.create("orders", "--replica-assignment 2:1:3 -c min.insync.replicas=2");
+    site.produce("orders", "a\n");
+
+    let blocked = gate.write().unwrap();
+    site.produce("orders", "b\n");
+    let problem = site.problem("broker_impaired", "Brokers 1 and 3 get no response from its inter-broker listener");
+    assert!(problem.text.contains("Broker 2 is unreachable for other brokers"), "{}", problem.text);
+    site.until(|| site.find("follower_stalled", "").is_none().then_some(()));
+    site.until(|| site.run("cluster can-stop 2", "").status.success().then_some(()));
+
+    drop(blocked);
+    site.recovers_from("broker_impaired");
+    assert_eq!(site.ok("consume orders --from-beginning"), "a\nb\n");
+}
+
 #[test]
 fn a_follower_that_stops_fetching_is_reported_and_not_counted_while_it_is_still_in_sync() {
     let (mut site, gate) = (Site::new(&[1]), Arc::new(RwLock::new(())));
-    // Only replication goes through the proxies, so clients and the controller still reach both brokers.
-    let controller = format!(",CONTROLLER://{}", site.controller_address(1));
-    for (id, roles, controller) in [(1, COMBINED, controller.as_str()), (2, BROKER, "")] {
-        let (clients, port) = (site.address(id), free_port());
-        let settings = format!(
-            "listeners=PLAINTEXT://{clients},INTERNAL://127.0.0.1:{port}{controller}\n\
-             advertised.listeners=PLAINTEXT://{clients},INTERNAL://127.0.0.1:{}\n\
-             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
-             inter.broker.listener.name=INTERNAL\nreplica.lag.time.max.ms=600000\nbroker.session.timeout.ms=60000",
-            proxy(port, Arc::clone(&gate))
-        );
-        site.add(id, roles, &settings);
+    for id in [1, 2] {
+        add_behind_proxy(&mut site, id, &gate, "broker.session.timeout.ms=60000");
     }
     site.wait_for_brokers(2);
     site.create("orders", "--replica-assignment 1:2");

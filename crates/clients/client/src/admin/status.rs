@@ -9,6 +9,7 @@ use protocol::{
 
 use super::{Admin, AdminError, Refusal, topics::unmentioned};
 use crate::{
+    Connection,
     cluster::{ClusterError, Node},
     connection::CallError,
 };
@@ -19,8 +20,17 @@ impl Admin {
     /// # Errors
     /// There was no response, or the request was rejected. It requires `DescribeConfigs` on the cluster.
     pub async fn node_status(&self, broker: BrokerId, sections: Sections) -> Result<StatusReport, AdminError> {
-        let connection = self.cluster.connection(Node::Broker(broker)).await?;
-        let answer = connection.call(&StatusReport::request(broker, sections)).await.map_err(ClusterError::from)?;
+        self.cluster.connection(Node::Broker(broker)).await?.node_status(broker, sections).await
+    }
+}
+
+impl Connection {
+    /// Like [`Admin::node_status`], for the broker at the other end. That one may be fenced.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn node_status(&self, broker: BrokerId, sections: Sections) -> Result<StatusReport, AdminError> {
+        let answer = self.call(&StatusReport::request(broker, sections)).await.map_err(ClusterError::from)?;
         let response = answer.read::<DescribeConfigsRequest<'_>>().map_err(ClusterError::from)?;
         let result = response.results.first().ok_or_else(unmentioned)?;
         Refusal::check(result.error_code, result.error_message.as_ref())?;

@@ -58,11 +58,15 @@ impl StopCheck<'_> {
     /// If a leader lists only some of the stalled partitions, any that it leads may be among them. A follower
     /// that fetches but cannot append looks active to its leader, so its own report counts too.
     fn is_stalled(&self, id: BrokerId, topic: &Topic, partition: &Partition) -> bool {
-        let is_this = |name: &TopicPartition| name.partition == partition.index && name.topic == topic.name;
-        let stalls = partition.leader.into_iter().flat_map(|leader| self.snapshot.statuses().stalled_followers(leader));
+        let name = TopicPartition::new(&topic.name, partition.index);
+        let is_this = |other: &TopicPartition| *other == name;
+        let statuses = self.snapshot.statuses();
+        // To an impaired leader, all followers look stalled.
+        let leader = partition.leader.filter(|leader| !self.snapshot.is_replica_impaired(*leader, &name));
+        let stalls = leader.into_iter().flat_map(|leader| statuses.stalled_followers(leader));
         let mut stalls = stalls.filter(|stall| stall.follower == id && id != self.node);
         stalls.any(|stall| stall.partitions.omitted > 0 || stall.partitions.items.iter().any(is_this))
-            || id != self.node && self.snapshot.statuses().failing_replicas(id).any(is_this)
+            || id != self.node && (self.snapshot.is_impaired(id) || statuses.failing_replicas(id).any(is_this))
     }
 
     /// The members of the ISR that could acknowledge a write now.
@@ -114,6 +118,7 @@ impl StopCheck<'_> {
         let unfit = self.other_voters().filter(|id| {
             self.is_silent(*id)
                 || self.with_file_faults.contains(id)
+                || self.snapshot.has_stalled_dir(*id)
                 || self.snapshot.brokers.trouble_of_voter(*id).is_some()
         });
         of_quorum(self.snapshot.quorum.as_ref()?, self.node, self.voters_since, &unfit.collect::<Vec<_>>())
@@ -158,9 +163,7 @@ fn of_partition(
 ) -> Option<Loss> {
     let without = |ids: &[BrokerId]| ids.iter().filter(|other| **other != id).count();
     let (others, in_sync) = (without(&partition.replicas), without(isr));
-    let suffice = |ids: &[BrokerId]| {
-        without(ids) >= min_isr.replicas && racks.satisfy(min_isr.racks, |other| other != id && ids.contains(&other))
-    };
+    let suffice = |ids: &[BrokerId]| min_isr.is_met_without(ids, racks, |other| other == id);
     match () {
         () if others == partition.replicas.len() || suffice(isr) => None,
         // Another replica has all records, and this one is useless until its disk is repaired.

@@ -43,7 +43,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     for (from, failure) in snapshot.statuses().peer_failures() {
         let is_symptom = match failure.stage {
             ConnectStage::Tls => has_expired(from) || has_expired(failure.peer),
-            ConnectStage::Network => snapshot.is_unavailable_broker(failure.peer),
+            ConnectStage::Network => snapshot.is_unavailable_broker(failure.peer) || snapshot.is_impaired(failure.peer),
             ConnectStage::Authentication | ConnectStage::Unknown => false,
         };
         if !is_symptom {

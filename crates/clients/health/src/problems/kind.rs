@@ -73,6 +73,8 @@ kinds! {
     PartitionsOffline => "partitions_offline": Stopped,
     /// Partitions are below `min.insync.replicas`, and reject writes with `acks=all`.
     ProducersRefused => "producers_refused": Stopped,
+    /// A running broker has a stalled log directory, or other brokers cannot reach it, so they take over its partitions.
+    BrokerImpaired => "broker_impaired": AtRisk,
     /// A broker is fenced, or unreachable from this machine.
     BrokerDown => "broker_down": AtRisk,
     /// Nodes cannot open new connections to each other because of the network, TLS or authentication.
@@ -131,6 +133,19 @@ kinds! {
     ReplicasInOneRack => "replicas_in_one_rack": Note,
     /// The ISR or the replicas of a partition span fewer racks than `milena.min.insync.racks`.
     TooFewRacks => "too_few_racks": Stopped | AtRisk,
+    /// Two racks are required, but losing one would stop writes or the controller quorum.
+    RackLossStopsWrites => "rack_loss_stops_writes": AtRisk,
+    /// A dynamic cluster default overrides a different value in a node's config file.
+    ConfigOverridden => "config_overridden": AtRisk | Note,
     /// An ACL allows an address range, or denies one that some nodes may not enforce.
     AclsIgnored => "acls_ignored": Note,
+}
+
+impl Kind {
+    /// Whether this kind makes a cluster unhealthy only on request. It describes a setup rather than an incident, and an
+    /// upgrade that adds such a check must not make scripts fail on an unchanged cluster.
+    #[must_use]
+    pub fn is_advisory(self) -> bool {
+        matches!(self, Self::RackLossStopsWrites | Self::ConfigOverridden)
+    }
 }

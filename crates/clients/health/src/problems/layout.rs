@@ -17,6 +17,8 @@ pub enum LayoutProblem {
     OneRackAcknowledges(Partitions),
     TooFewRacksInSync(Partitions),
     TooFewRacksAssigned(Partitions),
+    RackStopsWrites { rack: String, partitions: Partitions },
+    RackStopsQuorum { rack: String, lost: Vec<BrokerId>, voters: usize },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub enum LayoutRemedy {
     RequireTwoRacks,
     RestoreRack,
     AssignMoreRacks,
+    SpreadReplicas,
+    SpreadVoters,
 }
 
 impl LayoutProblem {
@@ -36,6 +40,7 @@ impl LayoutProblem {
             Self::UnusedBrokers { .. } => Kind::BrokerUnused,
             Self::SingleRack { .. } | Self::OneRackAcknowledges(_) => Kind::ReplicasInOneRack,
             Self::TooFewRacksInSync(_) | Self::TooFewRacksAssigned(_) => Kind::TooFewRacks,
+            Self::RackStopsWrites { .. } | Self::RackStopsQuorum { .. } => Kind::RackLossStopsWrites,
         }
     }
 }

@@ -54,14 +54,16 @@ impl OperationProblem {
     }
 }
 
-/// One problem for each follower, unless it is already reported as down or as having a disk problem.
+/// One problem for each follower, unless it is down or has a disk problem, or it or its leader is impaired.
 pub(super) fn stalled_followers(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
     let mut by_follower = SortedMap::<BrokerId, Vec<(BrokerId, &StalledFollower)>>::new();
     for (leader, stall) in snapshot.statuses().each(|status| status.stalled_followers.as_ref()) {
         let (brokers, id, listed) = (&snapshot.brokers, stall.follower, &stall.partitions.items);
         let is_on_bad_disk =
             |name: &TopicPartition| brokers.trouble_of_replica(id, &name.topic, name.partition).is_some();
-        if brokers.is_available(id) && (listed.is_empty() || !listed.iter().all(is_on_bad_disk)) {
+        let is_explained = snapshot.is_impaired(id)
+            || snapshot.is_impaired(leader) && listed.iter().all(|name| snapshot.is_replica_impaired(leader, name));
+        if !is_explained && brokers.is_available(id) && (listed.is_empty() || !listed.iter().all(is_on_bad_disk)) {
             by_follower.entry(id).or_default().push((leader, stall));
         }
     }

@@ -115,7 +115,8 @@ pub(super) fn silent_voters(snapshot: &ClusterSnapshot, causes: &RootCauses<'_>)
     let Some(quorum) = snapshot.quorum.as_ref().filter(|_| snapshot.has_controller()) else { return Vec::new() };
     let silent = quorum.voters.iter().filter(|voter| {
         let is_late = leader_clock(quorum) - voter.last_fetch.0 > VOTER_SILENT_MS;
-        is_late && quorum.leader != Some(voter.id) && !snapshot.is_unavailable_broker(voter.id)
+        let is_explained = snapshot.is_unavailable_broker(voter.id) || snapshot.has_stalled_dir(voter.id);
+        is_late && quorum.leader != Some(voter.id) && !is_explained
     });
     silent.map(|voter| silent_voter(snapshot, causes, quorum, voter)).collect()
 }

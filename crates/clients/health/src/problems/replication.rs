@@ -328,5 +328,6 @@ pub(super) fn unavailable_brokers(
         let problem = causes.problem(Severity::AtRisk, detail, &Unavailable::Brokers(vec![id]), remedies);
         Some(problem.since(down_since(snapshot, downtime)))
     };
-    snapshot.broker_ids().filter(|id| !reported.contains(id)).filter_map(problem).collect()
+    let is_explained = |id: &BrokerId| reported.contains(id) || snapshot.is_impaired(*id);
+    snapshot.broker_ids().filter(|id| !is_explained(id)).filter_map(problem).collect()
 }

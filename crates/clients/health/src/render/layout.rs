@@ -1,6 +1,6 @@
 //! Broker addresses and replica placement.
 
-use super::{counted, verb};
+use super::{counted, name, verb};
 use crate::{
     Sentence,
     problems::layout::{LayoutProblem, LayoutRemedy},
@@ -40,6 +40,18 @@ pub(super) fn describe(problem: &LayoutProblem) -> (Sentence, Sentence) {
             say![partitions, has(partitions.count), " replicas in fewer racks than milena.min.insync.racks"],
             say!["writes are acknowledged from fewer racks than configured"],
         ),
+        LayoutProblem::RackStopsWrites { rack, partitions } => (
+            say!["losing rack ", name(rack), " would stop writes to ", partitions],
+            say!["the remaining replicas would not meet milena.min.insync.racks or min.insync.replicas"],
+        ),
+        LayoutProblem::RackStopsQuorum { rack, lost, voters } => {
+            let ids = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            (
+                say!["losing rack ", name(rack), " would stop the controller quorum"],
+                say![format!("it has {} of the {} (node IDs: {ids})", lost.len(), counted(*voters, "voter"))]
+                    .then("without a majority, no partition can fail over"),
+            )
+        }
     }
 }
 
@@ -68,6 +80,14 @@ pub(super) fn advise(remedy: LayoutRemedy) -> Sentence {
         LayoutRemedy::AssignMoreRacks => {
             "set broker.rack on every broker, raise the replication factor if needed, and run `milena cluster \
              balance`. Otherwise, lower milena.min.insync.racks for these topics"
+        }
+        LayoutRemedy::SpreadReplicas => {
+            "give these partitions replicas in one more rack than milena.min.insync.racks. Add a rack or raise the \
+             replication factor if needed, and run `milena cluster balance`"
+        }
+        LayoutRemedy::SpreadVoters => {
+            "move voters to other racks, so that each rack has fewer than half of them: see \
+             docs/guides/controller-quorum.md"
         }
     }]
 }

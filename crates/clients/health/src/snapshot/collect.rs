@@ -52,11 +52,17 @@ impl ClusterSnapshot {
         if let Some(other) = fallback.filter(|_| !snapshot.has_controller()) {
             snapshot = Box::pin(Self::take_at(&other, overdue_ms)).await.map_or(snapshot, |(it, _)| it);
         }
-        // A broker that seems to be down may only have an expired certificate.
-        if snapshot.uses_tls {
-            let silent = snapshot.cluster.nodes.iter().filter(|node| !snapshot.brokers.is_available(node.id)).collect();
-            snapshot.failed_handshakes = handshakes::failures(admin, silent, handshakes::SILENT_TIMEOUT).await;
-        }
+        // A broker that seems to be down may only have an expired certificate, or a stalled disk.
+        let nodes = &snapshot.cluster.nodes;
+        let silent = nodes.iter().filter(|node| snapshot.uses_tls && !snapshot.brokers.is_available(node.id));
+        let has_timed_out = |id| snapshot.missing.iter().any(|one| one.broker == Some(id) && !one.is_denied);
+        let suspects = nodes.iter().filter(|node| node.fenced || has_timed_out(node.id));
+        let (failed, stalled) = tokio::join!(
+            handshakes::failures(admin, silent.collect(), handshakes::SILENT_TIMEOUT),
+            handshakes::stalled(admin, suspects.collect()),
+        );
+        snapshot.failed_handshakes = failed;
+        snapshot.brokers.statuses.0.extend(stalled.into_iter().map(|status| (status.node_id, status)));
         Ok(snapshot)
     }
 

@@ -23,7 +23,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
         _ => None,
     };
     let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count() + trouble.iter().len();
-    let is_catching_up = health::Verdict::of(&cached.report, &[]).catching_up > 0;
+    let is_catching_up = health::Verdict::of(&cached.report, &health::Criteria::default()).catching_up > 0;
     let is_checking = !cached.report.checking_logs().is_empty();
     let title = match (count, missing.len()) {
         (0, 0) if is_catching_up => "Some replicas are not in sync yet".to_owned(),
