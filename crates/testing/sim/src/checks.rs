@@ -16,6 +16,7 @@ mod agreement;
 pub(crate) mod backlog;
 mod commits;
 mod coordinators;
+pub(crate) mod failover;
 mod health;
 mod intact;
 mod partitions;
@@ -36,6 +37,7 @@ pub(crate) struct Checks {
     leaders: replicas::Leaders,
     coordinators: coordinators::Coordinators,
     tiers: tiers::Tiers,
+    pub(crate) failover: failover::Failover,
 }
 
 impl World {

@@ -16,6 +16,7 @@ mod corrupt_metadata;
 mod corruption;
 mod crashes;
 mod disks;
+mod impairments;
 mod losses;
 mod lost_ends;
 mod network;
@@ -26,6 +27,7 @@ mod unclean_elections;
 
 pub(crate) use balancing::Balancing;
 pub(crate) use corruption::SegmentFaults;
+pub(crate) use impairments::Stall;
 pub(crate) use losses::{Backup, Outage};
 pub(crate) use operators::Operators;
 
@@ -138,6 +140,7 @@ impl World {
         self.faults = self.streams.stream(format_args!("{fault:?}"));
         let for_ns = fault.for_ms * MS;
         let counted = |world: &Self| world.summary.happened.values().sum::<u64>();
+        self.expect_failover(fault, hosts);
         let counted_before = counted(self);
         let mut each = |inject: &dyn Fn(&mut Self, usize)| hosts.iter().for_each(|host| inject(self, *host));
         match &fault.kind {
@@ -146,6 +149,8 @@ impl World {
             FaultKind::Pause => each(&|world, host| world.pause(host, for_ns)),
             FaultKind::Disconnect => each(&Self::break_connection),
             FaultKind::Isolate { from, one_way } => self.isolate(hosts, *from, *one_way, for_ns),
+            FaultKind::BlockListener => each(&|world, host| world.block_listener(host, for_ns)),
+            FaultKind::StallDisk { dir } => each(&|world, host| world.stall_disk(host, *dir, for_ns)),
             FaultKind::SetClock { offset_ms } => each(&|world, host| world.set_clock(host, *offset_ms)),
             FaultKind::FillDisk { free_bytes } => each(&|world, host| world.fill_disk(host, *free_bytes, for_ns)),
             FaultKind::ExceedQuota { after_writes } => {
@@ -186,10 +191,13 @@ impl World {
             self.count("faults that waited in vain for a mark or a restart");
         }
         (self.is_ending, self.work, self.outage) = (true, Operators::default(), Outage::default());
+        self.checks.failover = Default::default();
         self.finish_balancing();
         self.mend_store();
         for host in 0..self.hosts.len() {
             self.resume(host);
+            self.end_stall(host);
+            self.unblock_listener(host)?;
             self.make_room(host);
             self.end_shortage(host);
             self.bring_back(host);

@@ -7,6 +7,7 @@
 use std::{fmt, path::Path, sync::Arc};
 
 use broker::{
+    impairments::SharedStep,
     node::{CloseError, Node},
     work::{LIST, Step, Worker},
 };
@@ -20,7 +21,7 @@ use storage::disk::{Disk, FaultDisk, MountedDisk};
 
 use crate::{
     checks::HealthChecks,
-    faults::Backup,
+    faults::{Backup, Stall},
     plan::{Cluster, Death},
     random::Streams,
     settings::{ARCHIVE, node_config},
@@ -65,6 +66,8 @@ struct Hand {
     index: usize,
     worker: Box<dyn Worker>,
     call: Call,
+    /// Set while its last step hangs on a stalled disk.
+    hung: Option<Option<SharedStep>>,
     rng: Rng,
 }
 
@@ -124,6 +127,9 @@ pub(crate) struct Host {
     pub(crate) is_off: bool,
     /// The process does nothing for a while.
     pub(crate) is_paused: bool,
+    pub(crate) stall: Option<Stall>,
+    /// Whether its disk has stalled since its node started.
+    pub(crate) has_stalled: bool,
     pub(crate) has_lost_an_end: bool,
     /// When its disk was last replaced.
     pub(crate) disk_changed_ns: Option<u64>,
@@ -186,6 +192,8 @@ impl Host {
             is_full: false,
             is_off: false,
             is_paused: false,
+            stall: None,
+            has_stalled: false,
             has_lost_an_end: false,
             disk_changed_ns: None,
             resumed_ns: 0,
@@ -318,6 +326,7 @@ impl Host {
         self.dying = None;
         self.node = None;
         (self.is_off, self.is_paused) = (death == Death::PowerCut, false);
+        (self.stall, self.has_stalled) = (None, false);
         self.hands.clear();
         self.asked_at = None;
         self.life += 1;
@@ -327,24 +336,42 @@ impl Host {
     /// Lets a worker do its next step. Gives its name and what came of it.
     pub(crate) fn work(&mut self, hand: usize, time_ns: u64) -> Option<(&'static str, usize, Step)> {
         let (now, node) = (self.now(time_ns), self.node.clone()?);
-        match LIST[self.hands.get(hand)?.kind].name {
-            "raft" => self.acts_in_quorum(),
+        let work = &LIST[self.hands.get(hand)?.kind];
+        match work.name {
+            "raft" | "impairments" | "dir-probe" => self.acts_in_quorum(),
             _ => self.acts(),
         }
-        let Hand { kind, index, worker, call, .. } = self.hands.get_mut(hand)?;
-        let step = collect_marks(&mut self.marks, || {
-            worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
-                pace.record(bytes, bytes_per_second, now.mono);
-                true
+        let running = work.begin_step(&node);
+        let (step, hangs) = self.may_hang(|host| {
+            collect_marks(&mut host.marks, || {
+                host.hands[hand].worker.step(&node, now, &mut |pace, bytes, bytes_per_second| {
+                    pace.record(bytes, bytes_per_second, now.mono);
+                    true
+                })
             })
         });
+        // A real fetcher that hangs in one directory is replaced, so that the others continue.
+        let is_rescued = work.name == "fetcher" && self.stall.as_ref().is_some_and(|it| it.dir != Path::new("/"));
+        let Hand { kind, index, call, hung, .. } = &mut self.hands[hand];
+        *hung = (hangs && !is_rescued).then_some(running);
         *call = match step {
+            _ if hung.is_some() => Call::Never,
             Step::Again => Call::Soon,
             Step::SleepUntil(until) => Call::At(until),
             Step::Idle => Call::OnceRung,
             Step::Done => Call::Never,
         };
         Some((LIST[*kind].name, *index, step))
+    }
+
+    /// Lets the workers continue that have hung.
+    pub(crate) fn release_workers(&mut self) {
+        for hand in &mut self.hands {
+            if hand.hung.take().is_some() {
+                hand.call = Call::Soon;
+            }
+        }
+        self.acts();
     }
 
     /// Whom to call, and when: those for whom that has changed.
@@ -364,6 +391,7 @@ impl Host {
                     index,
                     worker: (work.new)(index),
                     call: Call::Soon,
+                    hung: None,
                     rng: self.streams.stream(format_args!("{}-{index} in life {}", work.name, self.life)),
                 }));
             }

@@ -17,6 +17,8 @@ pub enum Check {
     Spinning,
     /// Once the faults have ended, the cluster recovers and all clients finish.
     Liveness,
+    /// Writes resume while a node is impaired, and a fault on all nodes moves no leader.
+    Failover,
     /// Clients get only the responses that the faults explain.
     Responses,
     /// Each record has one offset, in the order in which it was sent.

@@ -11,7 +11,7 @@ use protocol::{api::FRAME_SIZE_LEN, types::Monotonic};
 use server_common::{Destination, NoResponse, NodeApiVersions, Outbox, OutgoingRequest, RawResponse};
 
 use crate::{
-    host::Look,
+    host::{Look, host_of},
     outcome::Violation,
     wires::{Connection, End},
     world::{Event, World},
@@ -116,7 +116,8 @@ impl World {
         let Some(to) = self.other_end(host, destination) else {
             return self.cannot_reach(host, destination, NoResponse::Disconnected);
         };
-        if self.hosts[to].is_off || self.is_cut(host, to) || self.is_cut(to, host) {
+        if self.hosts[to].is_off || self.is_cut(host, to) || self.is_cut(to, host) || self.is_blocked(host, destination)
+        {
             if calls == CALLS {
                 return self.cannot_reach(host, destination, NoResponse::Disconnected);
             }
@@ -230,6 +231,12 @@ impl World {
         self.cuts.contains(&(from, to))
     }
 
+    /// Whether a host's connection leads to a blocked listener.
+    fn is_blocked(&self, host: usize, destination: Destination) -> bool {
+        let Destination::Broker { id, .. } = destination else { return false };
+        host_of(id) != host && self.blocked_listeners.contains(&host_of(id))
+    }
+
     /// Holds up all frames from one host to another for a while.
     pub(crate) fn cut(&mut self, from: usize, to: usize, for_ns: u64) {
         if self.cuts.insert((from, to)) {
@@ -243,24 +250,29 @@ impl World {
     pub(crate) fn mend(&mut self, from: usize, to: usize) -> Result<(), Violation> {
         if self.cuts.remove(&(from, to)) {
             self.note(format_args!("host {from} reaches host {to} again"));
-            std::mem::take(&mut self.held).into_iter().try_for_each(|event| self.pass(event))?;
+            self.release_held()?;
         }
         Ok(())
     }
 
+    /// Delivers the held-up frames whose way is free now.
+    pub(crate) fn release_held(&mut self) -> Result<(), Violation> {
+        std::mem::take(&mut self.held).into_iter().try_for_each(|event| self.pass(event))
+    }
+
     /// Whether an event cannot happen now, because the way between its hosts is cut.
     pub(crate) fn is_held_up(&self, event: &Event) -> bool {
-        let way = match event {
-            Event::Request { connection, .. } => self.connections.get(connection).and_then(|connection| {
-                let End::Node { host, .. } = connection.from else { return None };
-                Some((host, connection.host))
+        match event {
+            Event::Request { connection, .. } => self.connections.get(connection).is_some_and(|connection| {
+                let End::Node { host, destination } = connection.from else { return false };
+                self.is_cut(host, connection.host) || self.is_blocked(host, destination)
             }),
             Event::Answer { to: End::Node { host, destination }, .. }
             | Event::Lost { to: End::Node { host, destination }, .. } => {
-                self.other_end(*host, *destination).map(|from| (from, *host))
+                self.other_end(*host, *destination).is_some_and(|from| self.is_cut(from, *host))
+                    || self.is_blocked(*host, *destination)
             }
-            _ => None,
-        };
-        way.is_some_and(|way| self.cuts.contains(&way))
+            _ => false,
+        }
     }
 }

@@ -27,7 +27,7 @@ use server_common::{Destination, NoResponse, Peer, Principal};
 
 use crate::{
     client::{Cx, Input, Output},
-    host::{collect_marks, host_of, true_time},
+    host::{Host, collect_marks, host_of, true_time},
     world::{Event, World},
 };
 
@@ -84,6 +84,10 @@ pub(crate) struct Connection {
     /// When a pending response must be polled again at the latest.
     deadline: Option<Monotonic>,
     flag: Arc<Flag>,
+    /// Set while its last step hangs on a stalled disk, with the responses of that step.
+    hung: Option<Vec<Vec<u8>>>,
+    /// Since when it has been waiting for its next response.
+    waits_since: Option<Monotonic>,
 }
 
 impl std::fmt::Debug for Connection {
@@ -115,6 +119,8 @@ impl Connection {
             pipeline: Pipeline::default(),
             deadline: None,
             flag: Arc::default(),
+            hung: None,
+            waits_since: None,
         }
     }
 
@@ -128,10 +134,17 @@ impl Connection {
     pub(crate) fn forget(&mut self) {
         self.inbox.clear();
         (self.pipeline, self.deadline) = (Pipeline::default(), None);
+        (self.hung, self.waits_since) = (None, None);
     }
 
     pub(crate) fn has_pending_response(&self) -> bool {
         !self.pipeline.is_empty()
+    }
+
+    /// Whether the driver has to close it, so that its client turns to the new leaders.
+    fn is_abandoned(&self, host: &Host, now: Now) -> bool {
+        let before = host.node.as_ref().and_then(|node| node.impairments.abandons_before(now.mono));
+        !self.peer.is_controller_listener && self.waits_since.zip(before).is_some_and(|(since, before)| since <= before)
     }
 
     /// Whether the other end is gone and nothing is left to do.
@@ -212,18 +225,32 @@ impl World {
             if host.is_paused || host.node.is_none() {
                 continue;
             }
+            if host.has_stalled && connection.is_abandoned(host, now) {
+                closed.push((id, "a request was waiting for a stalled disk".to_owned()));
+                continue;
+            }
+            if connection.hung.is_some() && host.stall.is_some() {
+                continue;
+            }
+            outgoing.extend(connection.hung.take().into_iter().flatten().map(|frame| (id, frame)));
             if !connection.is_idle(now) {
                 match connection.from {
                     End::Node { destination: Destination::Broker { .. }, .. } => host.acts(),
                     End::Node { .. } => host.acts_in_quorum(),
                     _ => host.acts(),
                 }
-                let Some(node) = &host.node else { continue };
-                match collect_marks(&mut host.marks, || connection.step(node, now)) {
-                    Ok(answers) => outgoing.extend(answers.into_iter().map(|frame| (id, frame))),
-                    Err(reason) => closed.push((id, reason)),
+                let Some(node) = host.node.clone() else { continue };
+                match host.may_hang(|host| collect_marks(&mut host.marks, || connection.step(&node, now))) {
+                    (Ok(answers), true) => connection.hung = Some(answers),
+                    (Ok(answers), false) => {
+                        connection.waits_since.take_if(|_| !answers.is_empty());
+                        outgoing.extend(answers.into_iter().map(|frame| (id, frame)));
+                    }
+                    (Err(reason), _) => closed.push((id, reason)),
                 }
             }
+            let is_waiting = connection.hung.is_some() || connection.has_pending_response();
+            connection.waits_since = is_waiting.then(|| connection.waits_since.unwrap_or(now.mono));
             if let Some(deadline) = connection.deadline
                 && connection.look_at.is_none_or(|at| deadline < at)
             {
@@ -237,8 +264,8 @@ impl World {
         for (id, reason) in closed {
             let Some(connection) = self.connections.get_mut(&id) else { continue };
             let host = &self.hosts[connection.host];
-            if host.a_disk_failed || host.is_full || self.history.the_store_failed {
-                // A disk failed while a response was read from it, or has no space for the controller's decisions.
+            if host.a_disk_failed || host.is_full || host.has_stalled || self.history.the_store_failed {
+                // A disk has failed or stalled, or has no space for the controller's decisions.
                 connection.is_open = false;
                 connection.forget();
                 let to = connection.from;

@@ -79,6 +79,12 @@ pub(crate) enum Event {
     Deadline { host: usize, life: u64, destination: Destination },
     /// What is sent from one host to another gets there again.
     Mend { from: usize, to: usize },
+    /// A stalled disk responds again.
+    Unstall { host: usize },
+    /// A blocked listener responds again.
+    Unblock { host: usize },
+    /// Writes should have resumed after an impairment.
+    Failover,
     /// A node that is to stop asks whether it may go.
     Leave { host: usize, life: u64 },
     /// A full disk has free space again.
@@ -137,6 +143,8 @@ pub(crate) struct World {
     pub(crate) voters: Vec<(BrokerId, Uuid)>,
     /// Ways from one host to another that nothing passes.
     pub(crate) cuts: SortedSet<(usize, usize)>,
+    /// The hosts whose inter-broker listeners pass nothing.
+    pub(crate) blocked_listeners: SortedSet<usize>,
     /// What has got stuck on them, in its order.
     pub(crate) held: Vec<Event>,
     /// What processes that are paused would have done.
@@ -211,6 +219,7 @@ impl World {
             outage: Outage::default(),
             voters: Vec::new(),
             cuts: SortedSet::new(),
+            blocked_listeners: SortedSet::new(),
             held: Vec::new(),
             late: Vec::new(),
             clients: Vec::new(),
@@ -345,7 +354,7 @@ impl World {
 
     /// Lets something happen, unless it is held up on its way.
     pub(crate) fn pass(&mut self, event: Event) -> Result<(), Violation> {
-        if !self.cuts.is_empty() && self.is_held_up(&event) {
+        if (!self.cuts.is_empty() || !self.blocked_listeners.is_empty()) && self.is_held_up(&event) {
             self.held.push(event);
             return Ok(());
         }
@@ -397,6 +406,9 @@ impl World {
                 self.look_at_deadline(host, destination)
             }
             Event::Mend { from, to } => self.mend(from, to)?,
+            Event::Unstall { host } => self.end_due_stall(host),
+            Event::Unblock { host } => self.unblock_listener(host)?,
+            Event::Failover => self.check_failover().or_fail(Check::Failover)?,
             Event::Room { host } => self.make_room(host),
             Event::Leave { host, life } if life == self.hosts[host].life => self.leave(host)?,
             Event::Resume { host, life } if life == self.hosts[host].life => self.resume(host),

@@ -94,7 +94,7 @@ impl World {
     fn is_calm(&self) -> bool {
         let is_back = self.work.restarted.is_none_or(|(host, life)| self.hosts[host].life > life);
         let is_good = |host: &Host| !host.may_be_cut_short() && !host.is_paused;
-        let is_quiet = is_back && self.cuts.is_empty() && self.hosts.iter().all(is_good);
+        let is_quiet = is_back && !self.has_stall_or_cut() && self.hosts.iter().all(is_good);
         // A voter that is to leave may do so at any moment.
         let is_asked = || self.connections.values().any(|connection| connection.from == End::World);
         // Nor may the only copy of a change be on the disk that goes: the leader counts a voter before that is

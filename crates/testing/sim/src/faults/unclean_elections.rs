@@ -21,7 +21,7 @@ impl World {
         let is_healthy = |host: &Host| {
             host.node.as_ref().is_some_and(|node| node.is_up()) && !host.is_paused && !host.may_be_cut_short()
         };
-        let is_quiet = (self.is_ending || self.work.needs_calm()) && self.cuts.is_empty();
+        let is_quiet = (self.is_ending || self.work.needs_calm()) && !self.has_stall_or_cut();
         if !self.history.a_log_lost_its_end || !is_quiet || !self.hosts.iter().all(is_healthy) {
             return Ok(());
         }

@@ -48,6 +48,8 @@ pub(crate) enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         one_way: bool,
     },
+    /// Drops the traffic of the inter-broker listener. Clients and controllers still reach the node.
+    BlockListener,
     SetClock {
         offset_ms: i64,
     },
@@ -60,6 +62,10 @@ pub(crate) enum FaultKind {
     },
     /// Fails a log directory until the host is power cycled.
     FailDir,
+    /// Writes and fsyncs hang in the log directory with this index, or in all.
+    StallDisk {
+        dir: Option<usize>,
+    },
     /// Leaves the node only this many file descriptors.
     ExhaustFiles {
         left: usize,

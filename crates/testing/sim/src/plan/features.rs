@@ -58,6 +58,10 @@ pub enum Feature {
     Disconnects,
     /// Network partitions
     NetworkPartitions,
+    /// Inter-broker listeners that do not respond
+    BlockedListeners,
+    /// Disks that hang
+    StalledDisks,
     /// Paused processes
     Pauses,
     /// Clocks that are wrong, drift and jump
@@ -99,9 +103,9 @@ impl Feature {
     fn percent(self) -> u8 {
         match self {
             Mirrors | Restores => 5,
-            ShareGroups => 8,
+            ShareGroups | BlockedListeners => 8,
             Acls | Quotas | Retention | OpenFiles | RollingRestarts | VoterChanges | FailedDirs | LostBatches => 10,
-            UncleanElections => 12,
+            UncleanElections | StalledDisks => 12,
             Groups | Transactions | Pipelines | Compaction | Admin | Clocks | Pauses | FullDisks | LostEnds => 15,
             Tiers | LogDirs | DynamicQuorum | Disconnects | LostDisks | CorruptMetadata => 20,
             Corruption | NetworkPartitions | Producers => 30,
@@ -115,6 +119,7 @@ impl Feature {
             Reassignments => hosts >= 4,
             LostDisks | LostEnds | UncleanElections | CorruptMetadata => hosts >= 3,
             DynamicQuorum | NetworkPartitions | RollingRestarts | VoterChanges => hosts >= 2,
+            BlockedListeners | StalledDisks => hosts >= 2,
             _ => true,
         }
     }

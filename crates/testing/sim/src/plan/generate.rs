@@ -80,7 +80,8 @@ impl Plan {
         let cluster = first;
         // The last faults get time to outlast a session, too.
         let ends_ms = cluster.faults.iter().filter(|_| features.hosts > 1).map(|fault| fault.at_ms + fault.for_ms);
-        let duration_ms = ends_ms.max().unwrap_or(0).clamp(duration_ms, duration_ms + 5_000);
+        let extra_ms = if features.has(BlockedListeners) || features.has(StalledDisks) { 11_000 } else { 5_000 };
+        let duration_ms = ends_ms.max().unwrap_or(0).clamp(duration_ms, duration_ms + extra_ms);
         Ok((
             Self { detects: None, reaches: Vec::new(), schedule: rng.u32(..1_000_000), duration_ms, cluster, mirror },
             used,

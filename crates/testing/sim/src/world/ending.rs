@@ -57,7 +57,8 @@ impl World {
             if was_draining && !self.is_draining() {
                 (until, was_draining) = (self.time_ns + RECOVERY_NS, false);
             }
-            if self.time_ns > until {
+            // After several relapses, a broker stays out of the ISR for minutes.
+            if self.time_ns > until && !self.is_any_recovering() {
                 // A slow disk may need longer to copy a log.
                 let lag = self.lag();
                 if lag >= least_lag {

@@ -1,7 +1,11 @@
 //! The broker configs of a generated plan.
 
+use metadata::impairment::DETECTION_ENABLE;
+
 use super::Generator;
 use crate::plan::{Feature::*, MIN_INSYNC_RACKS};
+
+pub(super) const SHORT_SESSION_MS: u64 = 3000;
 
 impl Generator<'_> {
     fn set(&mut self, name: &str, choices: &[&str]) {
@@ -11,10 +15,15 @@ impl Generator<'_> {
 
     pub(super) fn add_configs(&mut self) {
         // The defaults, which most runs would spend waiting for, are 2, 9 and 30 seconds.
-        if self.hosts() > 1 && (self.has_any(&[Mirrors, Racks, UncleanElections]) || self.chance(90)) {
+        let is_impaired = self.has_any(&[BlockedListeners, StalledDisks]);
+        if self.hosts() > 1 && (is_impaired || self.has_any(&[Mirrors, Racks, UncleanElections]) || self.chance(90)) {
             self.set("broker.heartbeat.interval.ms", &["1000"]);
-            self.set("broker.session.timeout.ms", &["3000"]);
-            self.set("replica.lag.time.max.ms", &["4000"]);
+            self.set("broker.session.timeout.ms", &[&SHORT_SESSION_MS.to_string()]);
+            self.set("replica.lag.time.max.ms", if is_impaired { &["4000", "30000"] } else { &["4000"] });
+        }
+        if self.hosts() > 1 && !is_impaired {
+            // Probes would absorb many of the crashes that wait for a number of writes.
+            self.set(DETECTION_ENABLE, &["false", "false", "true"]);
         }
         if self.has(Racks) && self.rng.bool() {
             self.cluster.dynamic_configs.insert(MIN_INSYNC_RACKS.to_owned(), self.min_insync_racks.to_string());

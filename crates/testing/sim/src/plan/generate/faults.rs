@@ -10,8 +10,9 @@ use super::{
         Harm, PartitionName, RESTART, StoreFault, Target, Topic,
     },
     Generator,
+    configs::SHORT_SESSION_MS,
 };
-use crate::mirrors::COMMAND;
+use crate::{checks::failover::failover_ms, mirrors::COMMAND};
 
 /// From less than anybody notices to longer than a shortened broker session.
 const DURATIONS_MS: [u64; 4] = [20, 1_000, 4_000, 8_000];
@@ -80,7 +81,7 @@ impl Generator<'_> {
             let most = match source {
                 _ if self.features.is_single_fault => 1,
                 RollingRestarts => 1,
-                UncleanElections => 2,
+                UncleanElections | BlockedListeners | StalledDisks => 2,
                 Corruption => 6 * intensity,
                 _ => intensity,
             };
@@ -185,6 +186,11 @@ impl Generator<'_> {
                 let from = Some((id + self.rng.i32(0..self.hosts() as i32 - 1)) % self.hosts() as i32 + 1);
                 self.push(at_ms, FaultKind::Isolate { from, one_way }, Some(Target::Node(id))).for_ms = for_ms;
             }
+            BlockedListeners => self.add_impairment(at_ms, FaultKind::BlockListener, for_ms),
+            StalledDisks => {
+                let dir = (self.has(LogDirs) && self.chance(70)).then(|| self.rng.usize(..2));
+                self.add_impairment(at_ms, FaultKind::StallDisk { dir }, for_ms);
+            }
             Pauses => self.push_lasting(at_ms, FaultKind::Pause, for_ms),
             Clocks => {
                 let offset_ms = self.pick(&CLOCK_OFFSETS_MS);
@@ -251,6 +257,15 @@ impl Generator<'_> {
                 _ => self.add_while_down(at_ms, FaultKind::CorruptMetadata, None),
             },
             other => unreachable!("{other} is not a fault"),
+        }
+    }
+
+    /// Most last long enough to show whether writes resume in the meantime.
+    fn add_impairment(&mut self, at_ms: u64, kind: FaultKind, short_ms: u64) {
+        let for_ms = if self.chance(70) { failover_ms(SHORT_SESSION_MS) + 500 } else { short_ms };
+        match self.chance(15) {
+            true => self.push(at_ms, kind, None).for_ms = for_ms,
+            false => self.push_lasting(at_ms, kind, for_ms),
         }
     }
 
