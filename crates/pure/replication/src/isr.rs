@@ -15,8 +15,9 @@
 //! The high watermark also waits for a follower that has caught up and is about to join. Otherwise the high watermark
 //! of a leader that is alone in sync would always be ahead of the follower, and the follower could never join.
 //!
-//! If the controller rejects a follower, as it does while that broker is impaired, the leader ignores the follower until
-//! the next periodic check. Otherwise every fetch would repeat the proposal, and a stall would block writes again.
+//! If the controller rejects a follower, as it does while that broker is impaired, the leader ignores the follower
+//! for a few seconds, or until a broker changes. Otherwise every fetch would repeat the proposal, and a stall would
+//! block writes again.
 //!
 //! Unlike in Kafka, a follower joins only after it has saved the leader's log start offset. After a reassignment it
 //! could lead at once, and deleted records would return.
@@ -33,6 +34,9 @@ use protocol::{
 };
 
 mod replica_selector;
+
+/// How long a leader ignores a follower that the controller has rejected.
+const REJECTION_BACKOFF_MS: u64 = 5000;
 
 /// The broker epoch of a follower that does not send its own. It may join without a check.
 pub const NO_BROKER_EPOCH: i64 = -1;
@@ -152,8 +156,8 @@ struct Follower {
     is_eligible: bool,
     /// Whether it has had the whole log recently, and so may be about to join.
     is_close: bool,
-    /// Whether the controller has just refused to add it to the ISR.
-    is_rejected: bool,
+    /// Set if the controller has just refused to add it to the ISR.
+    ignored_until: Option<Monotonic>,
 }
 
 impl Follower {
@@ -170,18 +174,18 @@ impl Follower {
             is_active: false,
             is_eligible: false,
             is_close: false,
-            is_rejected: false,
+            ignored_until: None,
         }
     }
 
     /// The follower may be dead or stalled, so the leader does not wait for it until it fetches again.
     fn forget_progress(&mut self) {
         (self.log_end, self.last_fetch, self.caught_up) = (None, None, None);
-        (self.is_close, self.is_rejected) = (false, false);
+        (self.is_close, self.ignored_until) = (false, None);
     }
 
     fn may_join(&self) -> bool {
-        self.is_eligible && !self.is_rejected
+        self.is_eligible && self.ignored_until.is_none()
     }
 
     fn judge(&mut self, standing: Option<BrokerLiveness>) {
@@ -236,8 +240,8 @@ impl Isr {
         for follower in &mut self.followers {
             let was_in_sync = std::mem::replace(&mut follower.is_in_sync, isr.contains(&follower.id));
             if follower.is_in_sync {
-                follower.is_rejected = false;
-            } else if was_in_sync || follower.is_rejected {
+                follower.ignored_until = None;
+            } else if was_in_sync || follower.ignored_until.is_some() {
                 follower.forget_progress();
             }
         }
@@ -409,6 +413,9 @@ impl Isr {
         if broker_epoch != NO_BROKER_EPOCH && is_former && !bugs::on("fetch-from-before-restart-counts") {
             return Err(FetchRefused::StaleBroker);
         }
+        if follower.ignored_until.is_some_and(|until| until <= at) {
+            follower.forget_progress();
+        }
         // A follower may never reach the end of a log that grows all the time. So it is enough to have everything that
         // existed at its previous fetch.
         let caught_up = match follower.last_fetch {
@@ -437,6 +444,8 @@ impl Isr {
     /// Applies changes to brokers in the metadata.
     pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<BrokerLiveness>) {
         self.followers.iter_mut().for_each(|follower| follower.judge(standing(follower.id)));
+        // The controller also rejects a broker that is restarting, and that one must not have to wait.
+        self.followers.iter_mut().filter(|it| it.ignored_until.is_some()).for_each(Follower::forget_progress);
     }
 
     /// Proposes to add followers that have caught up. Returns whether there is a new proposal.
@@ -475,13 +484,6 @@ impl Isr {
         }
         self.propose(epoch, |follower| follower.is_in_sync && follower.is_close);
         true
-    }
-
-    /// Gives rejected followers another chance. Returns whether there were any; their next fetch has to be processed
-    /// even if the partition has not changed.
-    pub fn retry_rejected(&mut self) -> bool {
-        let rejected = self.followers.iter_mut().filter(|follower| follower.is_rejected);
-        rejected.map(Follower::forget_progress).count() > 0
     }
 
     /// Whether time alone can change the result of [`shrink`](Self::shrink), which has just been called.
@@ -525,7 +527,9 @@ impl Isr {
             ) => {
                 for follower in self.followers.iter_mut().filter(|follower| !follower.is_in_sync) {
                     let is_proposed = asked.followers.iter().any(|(id, _)| *id == follower.id);
-                    follower.is_rejected |= is_proposed && *code == ErrorCode::INELIGIBLE_REPLICA;
+                    if is_proposed && *code == ErrorCode::INELIGIBLE_REPLICA {
+                        follower.ignored_until = follower.last_fetch.map(|(at, _)| at.plus_ms(REJECTION_BACKOFF_MS));
+                    }
                 }
                 self.proposal = None;
                 ProposalOutcome::Dropped

@@ -280,11 +280,6 @@ impl<W> Leader<W> {
         (self.advance(), proposes)
     }
 
-    /// See [`Isr::retry_rejected`].
-    pub fn retry_rejected_followers(&mut self) -> bool {
-        self.isr.retry_rejected()
-    }
-
     /// Applies changes to brokers in the metadata. Returns whether the high watermark has moved.
     pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<BrokerLiveness>) -> bool {
         self.isr.brokers_changed(standing);

@@ -316,9 +316,6 @@ impl Partition {
         let State::Open(inner) = state.without_scheduling() else { return PartitionEffects::default() };
         let end = inner.log.end();
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
-        if leader.retry_rejected_followers() {
-            inner.waiters.mark_changed();
-        }
         let (high_watermark_moved, proposes) = leader.maybe_shrink_isr(now, lag_max);
         if high_watermark_moved || proposes {
             self.schedule_all();

@@ -174,7 +174,7 @@ fn a_follower_that_has_caught_up_is_waited_for_so_that_it_can_join() {
 }
 
 #[test]
-fn a_rejected_follower_is_neither_waited_for_nor_proposed_until_the_next_check() {
+fn a_rejected_follower_is_neither_waited_for_nor_proposed_for_a_while() {
     let mut leader = leader(5);
     leader.published(&FOLLOWERS, &[LEADER], 8);
     fetch(&mut leader, FOLLOWERS[0], 5, 5, at(1));
@@ -184,10 +184,10 @@ fn a_rejected_follower_is_neither_waited_for_nor_proposed_until_the_next_check()
     assert_eq!(leader.proposal(), None);
     assert!(leader.on_append(Offset(6), at(2)));
 
-    assert!(leader.retry_rejected_followers());
-    fetch(&mut leader, FOLLOWERS[0], 5, 6, at(3));
-    assert!(leader.on_append(Offset(7), at(3)), "its disk may have stalled again");
-    fetch(&mut leader, FOLLOWERS[0], 7, 7, at(4));
+    let later = at(1).plus_ms(REJECTION_BACKOFF_MS);
+    fetch(&mut leader, FOLLOWERS[0], 5, 6, later);
+    assert!(leader.on_append(Offset(7), later), "its disk may have stalled again");
+    fetch(&mut leader, FOLLOWERS[0], 7, 7, later);
     assert!(leader.proposal().is_some());
 }
 
