@@ -29,7 +29,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::connection::{Answer, ConnectOptions, Connection};
+use crate::connection::{Answer, CallError, ConnectOptions, Connection};
 
 mod bootstrap;
 mod error;
@@ -572,21 +572,32 @@ impl Cluster {
 }
 
 /// Connects to the first address that answers. A silent one delays the next by [`HEAD_START`] only.
+///
+/// A broker whose metadata is stuck completes the handshake, and closes the connection at the first request. It is
+/// chosen only if all others fail too, so that the caller gets that error.
 async fn first_to_answer(options: &ClusterOptions) -> Result<Connection, ClusterError> {
     let (mut waiting, mut running, mut tried) = (options.bootstrap.clone().into_iter(), JoinSet::new(), Vec::new());
+    let (has_choice, mut closed) = (options.bootstrap.len() > 1, None);
     loop {
         if let Some(address) = waiting.next() {
             let (expected, options) = (options.fallbacks.get(&address).cloned(), options.connect.clone());
-            running.spawn(async move { identity::connect(&address, expected.as_deref(), &options).await });
+            running.spawn(async move {
+                let connection = identity::connect(&address, expected.as_deref(), &options).await?;
+                let is_closed = has_choice
+                    && expected.is_none()
+                    && matches!(identity::cluster_id(&connection, &options).await, Err(CallError::Closed { .. }));
+                Ok((connection, is_closed))
+            });
         }
         let ended = match waiting.len() {
             0 => Ok(running.join_next().await),
             _ => timeout(HEAD_START, running.join_next()).await,
         };
         match ended {
-            Ok(Some(Ok(Ok(connection)))) => return Ok(connection),
+            Ok(Some(Ok(Ok((connection, false))))) => return Ok(connection),
+            Ok(Some(Ok(Ok((connection, true))))) => closed = closed.or(Some(connection)),
             Ok(Some(Ok(Err(error)))) => tried.push(error),
-            Ok(None) => return Err(ClusterError::Unreachable { tried }),
+            Ok(None) => return closed.ok_or(ClusterError::Unreachable { tried }),
             // Time for the next one; or the task was cancelled, because the program ends.
             Err(_) | Ok(Some(Err(_))) => {}
         }
@@ -713,6 +724,24 @@ mod tests {
             let silent = options.connect.request_timeout + options.connect.connect_timeout;
             assert!(silent < options.retry_for, "{options:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_bootstrap_server_that_closes_at_the_first_request_is_skipped() {
+        let mut addresses = Vec::new();
+        for is_serving in [false, true] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            addresses.push(listener.local_addr().unwrap().to_string());
+            serve(listener, move |header, _| {
+                let (version, id) = (header.api_version, header.correlation_id);
+                if header.api_key == ApiKey::API_VERSIONS {
+                    return Some(versions_answer(version, id, ErrorCode::NONE, &[(ApiKey::METADATA, 4, 4)]));
+                }
+                is_serving.then(|| frame_of(ApiKey::METADATA, version, id, &MetadataResponse::default()))
+            });
+        }
+        let cluster = Cluster::connect(ClusterOptions::bootstrap(&addresses.join(",")).unwrap()).await.unwrap();
+        assert_eq!(cluster.any().await.unwrap().address(), addresses[1]);
     }
 
     #[tokio::test]

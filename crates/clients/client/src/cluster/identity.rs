@@ -40,7 +40,7 @@ pub(crate) fn verify(address: &str, expected: &str, found: String) -> Result<(),
     Err(ConnectError::WrongCluster { address: address.to_owned(), expected: expected.into(), found: found.into() })
 }
 
-async fn cluster_id(connection: &Connection, options: &ConnectOptions) -> Result<String, CallError> {
+pub(super) async fn cluster_id(connection: &Connection, options: &ConnectOptions) -> Result<String, CallError> {
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     let version = connection.version::<MetadataRequest<'_>>()?;
     let answer = connection.call_at(&request, version, options.connect_timeout).await?;
