@@ -35,7 +35,9 @@ impl ClusterReport {
     #[must_use]
     pub fn checking_logs(&self) -> Vec<BrokerId> {
         let statuses = self.snapshot.statuses();
-        statuses.ids().filter(|id| statuses.logs(*id).is_some_and(|check| !check.is_complete)).collect()
+        let unchecked = statuses.ids().filter(|id| statuses.logs(*id).is_some_and(|check| !check.is_complete));
+        // A stalled disk is reported as a problem of its own.
+        unchecked.filter(|id| !self.snapshot.has_stalled_dir(*id)).collect()
     }
 }
 

@@ -80,7 +80,8 @@ impl Impairments {
 
     /// Whether a listener has to turn requests away; see the [module](self). A controller listener does while Raft is
     /// stuck, or the other voters would keep following a leader that can no longer act.
-    pub(crate) fn is_cut_off(&self, is_controller_listener: bool) -> bool {
+    #[must_use]
+    pub fn is_cut_off(&self, is_controller_listener: bool) -> bool {
         if is_controller_listener { &self.is_raft_stuck } else { &self.is_cut_off }.load(Ordering::Relaxed)
     }
 

@@ -66,7 +66,8 @@ pub(super) fn answer(request: &Request, shared: &Shared) -> Response {
 fn judge(question: Question, shared: &Shared) -> Result<String, Unhealthy> {
     let node = &shared.node;
     let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster: {}", node.still_missing()));
-    let closed = || shared.certificates.closed_listeners().or_else(joining);
+    let cut_off = || impairment(node).filter(|_| node.impairments.is_cut_off(false));
+    let closed = || shared.certificates.closed_listeners().or_else(joining).or_else(cut_off);
     let behind = || {
         let known = impairment(node).or_else(|| node.why_not_counted()).or_else(|| out_of_sync(node));
         known.or_else(|| node.why_out_of_touch(shared.clock.now().mono))
