@@ -133,7 +133,7 @@ pub(crate) struct Host {
     pub(crate) has_lost_an_end: bool,
     /// When its disk was last replaced.
     pub(crate) disk_changed_ns: Option<u64>,
-    /// When its last pause ended.
+    /// When its last pause or stall ended.
     pub(crate) resumed_ns: u64,
     /// Its logs have been compared since its node started.
     pub(crate) is_compared: bool,

@@ -88,6 +88,32 @@ fn a_destroyed_rack_loses_records_unless_two_racks_have_to_acknowledge() {
 }
 
 #[test]
+fn writes_resume_while_a_host_is_impaired_and_nothing_moves_if_all_are() {
+    let run = |fault: &str| {
+        let plan = format!(
+            r#"
+            schedule = 0
+            duration-ms = 16000
+            [cluster]
+            nodes = [{{ extra-dirs = 1 }}, {{ extra-dirs = 1 }}, {{ extra-dirs = 1 }}]
+            topics = [{{ name = "t", replicas = [[1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 3, 2]] }}]
+            configs = {{ "broker.session.timeout.ms" = "3000", "broker.heartbeat.interval.ms" = "500" }}
+            workloads = [{{ workload = "produce", topics = ["t"], idempotent = true, pace-ms = 200 }}]
+            faults = [{{ at-ms = 3000, for-ms = 13000, {fault} }}]
+            "#
+        );
+        pass(&plan.parse().unwrap())
+    };
+    for fault in [r#"fault = "stall-disk""#, r#"fault = "stall-disk", dir = 1"#, r#"fault = "block-listener""#] {
+        for host in ["controller", "node 1"] {
+            let summary = run(&format!(r#"{fault}, host = "{host}""#));
+            assert_eq!(count(&summary, "failovers that were verified during their fault"), 1, "{fault}, {host}");
+        }
+    }
+    assert_eq!(count(&run(r#"fault = "stall-disk""#), "faults on all hosts that moved no leader"), 1);
+}
+
+#[test]
 fn each_regression_plan_passes_reaches_its_marks_and_detects_its_bug() {
     let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans")).unwrap();
     for path in files.map(|file| file.unwrap().path()) {

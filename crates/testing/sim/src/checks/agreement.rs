@@ -14,6 +14,9 @@ impl World {
             if !node.is_up() {
                 return Some(format!("host {host} is not up: {:?}", node.quorum.status()));
             }
+            if node.impairments.is_cut_off(false) {
+                return Some(format!("host {host} still closes connections because of a stall"));
+            }
             if let Some(awaited) = node.quorum.awaited_voters() {
                 return Some(format!("host {host} does not count in the quorum, and waits for {awaited:?}"));
             }

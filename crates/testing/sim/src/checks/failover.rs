@@ -1,4 +1,4 @@
-//! Writes resume while a disk is stalled or a listener is blocked, and a fault on all hosts together moves nothing.
+//! Writes resume while a disk is stalled or a listener is blocked, and a stall of all disks together moves nothing.
 //!
 //! This applies to a fault that hits a healthy cluster and meets no other, because only then are enough healthy replicas
 //! and controllers certain to remain.
@@ -52,9 +52,14 @@ impl World {
     /// Call this before a fault is injected.
     pub(crate) fn expect_failover(&mut self, fault: &Fault, hosts: &[usize]) {
         let session_ms = self.hosts[0].config.quorum.broker_session_timeout_ms;
-        let is_covered = matches!(fault.kind, FaultKind::StallDisk { .. } | FaultKind::BlockListener)
-            && fault.for_ms > failover_ms(session_ms)
-            && (hosts.len() == 1 || hosts.len() == self.hosts.len());
+        let is_covered = fault.for_ms > failover_ms(session_ms)
+            && match fault.kind {
+                FaultKind::StallDisk { dir: None } => hosts.len() == 1 || hosts.len() == self.hosts.len(),
+                // On all hosts, these may move leaders: a replica in another directory still works, and nobody tries
+                // the listener of a broker that leads nothing.
+                FaultKind::StallDisk { .. } | FaultKind::BlockListener => hosts.len() == 1,
+                _ => false,
+            };
         let is_alone = is_covered
             && self.checks.failover.calm_from_ns <= self.time_ns
             && self.can_spare_a_host()

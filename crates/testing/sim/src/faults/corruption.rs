@@ -150,8 +150,8 @@ impl World {
         let recovery_point =
             self.replicas[log].hosts[host].saved_recovery_point(&one.disk, &self.history.ledger.logs[log]);
         let started_ns = if one.node.is_some() { one.born_ns } else { u64::MAX };
-        // A paused node does not notice that its tail gets older.
-        let running_ns = if one.is_paused { now_ns } else { one.resumed_ns };
+        // A paused or stalled node does not notice that its tail gets older.
+        let running_ns = if one.is_paused || one.stall.is_some() { now_ns } else { one.resumed_ns };
         let is_being_sent = self.may_hold_verified_records(host, log);
         // A node cannot tell an old disk from one that Kafka has used since, so it may ignore `milena.segments` there.
         let disk_changed_ns = one.disk_changed_ns.filter(|_| harm != Harm::Payload);

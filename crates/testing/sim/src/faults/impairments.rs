@@ -53,6 +53,7 @@ impl World {
     pub(crate) fn end_stall(&mut self, host: usize) {
         if self.hosts[host].stall.take().is_some() {
             self.note(format_args!("host {host}: the disk responds again"));
+            self.hosts[host].resumed_ns = self.time_ns;
             self.hosts[host].release_workers();
             // Connections continue with the next event.
             self.after(0, Event::Look { connection: 0 });
