@@ -62,6 +62,7 @@ const LABELS: &[(&str, &str)] = &[
     ("_requestmetrics_requests_total", "request"),
     ("_requestmetrics_", "request quantile"),
     ("_controllereventmanager_eventqueue", "quantile"),
+    ("_broker_impaired", "cause"),
     ("_election_latency", ""),
     ("_partition_load_time", ""),
     ("_complete_commit_latency", ""),

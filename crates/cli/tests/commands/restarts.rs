@@ -15,7 +15,12 @@ use std::{
     time::Duration,
 };
 
-use testkit::{node::Node, wait::assert_eventually};
+use testkit::{
+    cluster::{Cluster, Quorum, Roles},
+    node::Node,
+    ports::free_address,
+    wait::assert_eventually,
+};
 
 use super::{MILENA, nodes::Dev, product};
 use crate::spawn;
@@ -100,4 +105,25 @@ fn nodes_restart_in_turn_without_a_partition_that_refuses_producers() {
     let read = milena("consume orders", at);
     let lines = String::from_utf8(read.stdout).unwrap().lines().count();
     assert!(lines >= written, "{lines} of {written}");
+}
+
+#[test]
+fn a_dedicated_controller_is_in_sync_only_while_it_has_a_quorum() {
+    let (home, ids) = (tempfile::tempdir().unwrap(), [1, 2, 3]);
+    let builder = Cluster::builder(product(), home.path()).size(3).voters(Quorum::Static, &ids);
+    let cluster =
+        builder.properties("broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=500").build().unwrap();
+    for id in ids {
+        cluster.configure(id, Roles::Controller, &format!("milena.http.listener={}", free_address())).unwrap();
+    }
+    let mut nodes = cluster.into_nodes();
+    nodes.iter_mut().for_each(|node| node.format(&[]).and_then(|()| node.launch()).unwrap());
+    let config = nodes[0].config();
+    let responds = |text: &str| assert_eventually(text, || in_sync(&config).is_some_and(|page| page.contains(text)));
+
+    responds("200 OK");
+    nodes[1..].iter_mut().for_each(|node| node.kill().unwrap());
+    responds("not part of a quorum");
+    nodes[1].launch().unwrap();
+    responds("200 OK");
 }

@@ -73,5 +73,5 @@ fn a_stable_list_waits_for_the_first_commit_of_a_new_group() {
     assert!(!bench.answers.contains_key(&list));
     bench.commit_all();
     let Some(Response::ListGroups(groups)) = bench.answers.remove(&list) else { panic!("it is committed") };
-    assert_eq!(groups.len(), 1);
+    assert_eq!(groups.map(|groups| groups.len()), Ok(1));
 }
