@@ -9,6 +9,7 @@ mod chain;
 mod cleanup;
 mod cluster;
 mod disks;
+mod failover;
 mod moves;
 mod network;
 mod repair;
@@ -35,12 +36,13 @@ pub use scenarios::Scenario;
 
 /// Run clusters of Milena and Apache Kafka while nodes die, restart and change
 ///
-/// Needs Java 17 and Maven; `chain` and `repair` also need Python 3.
+/// Needs Java 17 and Maven; `chain`, `failover` and `repair` also need Python 3.
 #[derive(Debug, Default, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask clusters\n  cargo xtask clusters faults --rounds 5\n  \
                         cargo xtask clusters beside takeover --dynamic-voters\n  \
                         cargo xtask clusters upgrade --previous /usr/bin/milena\n  \
                         cargo xtask clusters chain --minutes 30\n  \
+                        cargo xtask clusters failover --kafka\n  \
                         cargo xtask clusters repair --objects --cases tiered")]
 pub struct Options {
     /// What to run [default: all but `moves` and `upgrade`]
@@ -60,7 +62,7 @@ pub struct Options {
     /// Let old segments of the clients' topics move to a folder
     #[arg(long)]
     tiers: bool,
-    /// Let nodes and clients log in by SASL/PLAIN, on every listener. `chain` and `repair` do not run then
+    /// Let nodes and clients log in by SASL/PLAIN, on every listener. `chain`, `failover` and `repair` do not run then
     #[arg(long, conflicts_with = "tiers")]
     logins: bool,
     /// The same with SASL_SSL, JKS stores, a JAAS file, SCRAM for the clients, and ACLs for what they may do
@@ -72,9 +74,12 @@ pub struct Options {
     /// How long `chain` runs
     #[arg(long, default_value_t = 3)]
     minutes: u64,
-    /// Run `faults` and `chain` with Apache Kafka instead of Milena, to compare the pauses
+    /// Run `faults`, `failover` and `chain` with Apache Kafka instead of Milena, to compare the pauses
     #[arg(long)]
     kafka: bool,
+    /// The cases of `failover`, separated by commas [default: all]
+    #[arg(long, value_delimiter = ',', value_name = "CASE")]
+    faults: Vec<failover::Case>,
     /// Set where this program has started itself again, in a network of its own
     #[arg(long, hide = true)]
     inside: bool,
@@ -92,6 +97,7 @@ impl Options {
             fault_disk: Some(fault_disk.into()),
             rounds: 1,
             minutes: 1,
+            faults: failover::Case::SAMPLE.into(),
             repair: repair::Options { sample: true, ..repair::Options::default() },
             ..Self::default()
         }
@@ -118,6 +124,8 @@ impl Options {
             has_repair || self.repair == repair::Options::default(),
             "--sample, --cases, --objects and --mixed only apply to the scenario repair"
         );
+        let has_failover = self.scenarios().contains(&Scenario::Failover);
+        ensure!(has_failover || self.faults.is_empty(), "--faults only applies to the scenario failover");
         let folder = tempfile::Builder::new().prefix("milena-clusters-").tempdir()?;
         let mut report = Report::default();
         for &scenario in self.scenarios() {
@@ -125,7 +133,8 @@ impl Options {
             if !self.inside {
                 println!("\n== {name}");
             }
-            if matches!(scenario, Scenario::Chain | Scenario::Repair) && (self.logins || self.tls) {
+            if matches!(scenario, Scenario::Chain | Scenario::Failover | Scenario::Repair) && (self.logins || self.tls)
+            {
                 println!("skipped: its applications do not authenticate");
                 continue;
             }
@@ -149,6 +158,10 @@ impl Options {
         if scenario == Scenario::Repair {
             return repair::run(&self.repair, &milena, quorum, home);
         }
+        if scenario == Scenario::Failover {
+            let kind = if self.kafka { Kind::Kafka } else { Kind::Milena };
+            return failover::Run { kafka: &kafka, milena: &milena, kind, quorum, home }.cases(&self.faults);
+        }
         let previous =
             (scenario == Scenario::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
         if let Some(previous) = &previous {
@@ -160,7 +173,7 @@ impl Options {
             (true, _) => Entry::Logins,
             (false, true) => Entry::Secured,
         };
-        let setup = Setup { quorum, is_tiered: self.tiers, entry };
+        let setup = Setup { quorum, is_tiered: self.tiers, entry, properties: &|_, _| String::new() };
         let mut disks = None;
         if scenario == Scenario::Power {
             let places = cluster::homes(home).map(|home| home.join("data"));

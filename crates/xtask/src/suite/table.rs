@@ -63,6 +63,8 @@ pub(super) const CHECKS: &[Check] = &[
         .reads(&["crates/testing/conformance/suites/mirror/", "docs/guides/backup-and-disaster-recovery.md"]),
     check("repair", Slots(1), |cx| checks::clusters::run(cx, Scenario::Repair)).needs(&[MILENA])
         .uses(&[KAFKA, PYTHON_CLIENTS]).reads(&["crates/testing/conformance/suites/repair/"]),
+    check("failover", Slots(1), |cx| checks::clusters::run(cx, Scenario::Failover)).needs(&[MILENA])
+        .uses(&[KAFKA, PYTHON_CLIENTS, MKFS_EXT4]).reads(&["crates/testing/conformance/suites/failover/"]),
     check("identity", Slots(2), checks::identity::run).needs(&[MILENA, KERBEROS])
         .uses(&[KAFKA, KDC, KCAT, OPENSSL, PYTHON_CLIENTS, OIDC_PROVIDER]).reads(&[IDENTITY_SUITE]),
     check("http-auth", Slots(1), checks::http_auth::run).needs(&[MILENA])

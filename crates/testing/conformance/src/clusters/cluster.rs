@@ -70,12 +70,14 @@ pub(super) enum Entry {
 }
 
 /// How the nodes are set up.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Setup {
+#[derive(Clone, Copy)]
+pub(super) struct Setup<'a> {
     pub quorum: Quorum,
     /// Whether the clients' topics are tiered.
     pub is_tiered: bool,
     pub entry: Entry,
+    /// More lines for the node at a place. They override the common ones.
+    pub properties: &'a dyn Fn(usize, &Node) -> String,
 }
 
 /// What `milena cluster describe` says.
@@ -114,7 +116,7 @@ impl Cluster {
     pub(super) fn format(
         (kafka, milena, previous): (&Kafka, &Path, Option<PathBuf>),
         kinds: [Kind; 3],
-        Setup { quorum, is_tiered, entry }: Setup,
+        Setup { quorum, is_tiered, entry, properties }: Setup<'_>,
         first_port: Option<u16>,
         network: Option<Network>,
         home: &Path,
@@ -153,7 +155,9 @@ impl Cluster {
             builder = builder.hosts(|id| network::host(id as usize - 1));
         }
         let nodes = builder.properties(&cluster.properties(certificates.as_ref())).build()?;
-        IDS.iter().try_for_each(|id| nodes.configure(*id, Roles::Combined, ""))?;
+        for (place, id) in IDS.into_iter().enumerate() {
+            nodes.configure(id, Roles::Combined, &properties(place, nodes.node(id)))?;
+        }
 
         let voter = |(id, directory)| format!("{id}@{}:{directory}", nodes.node(id).controller_address());
         let voters = IDS.into_iter().zip(DIRECTORIES).map(voter).collect::<Vec<_>>().join(",");
@@ -309,11 +313,16 @@ impl Cluster {
         self.admin_file.iter().flat_map(|file| [OsStr::new("--command-config"), file.as_os_str()])
     }
 
-    /// What `milena` prints with these arguments, which are separated by spaces.
-    pub(super) fn cli(&self, arguments: &str, input: &str) -> Result<String> {
+    /// `milena` with these arguments, which are separated by spaces.
+    pub(super) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(&self.milena);
         command.args(arguments.split(' ')).args(["--bootstrap-server", &self.bootstrap()]).args(self.command_config());
-        process::run(&mut command, input, NODE_TIMEOUT)?.success()
+        command
+    }
+
+    /// What that [command](Self::command) prints.
+    pub(super) fn cli(&self, arguments: &str, input: &str) -> Result<String> {
+        process::run(&mut self.command(arguments), input, NODE_TIMEOUT)?.success()
     }
 
     fn describe(&self) -> Result<State> {

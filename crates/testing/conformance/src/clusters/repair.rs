@@ -121,7 +121,8 @@ impl Supervisor<'_> {
         self.cluster = None;
         let home = self.home.join(name);
         fs::create_dir_all(&home)?;
-        let setup = Setup { quorum: self.quorum, is_tiered: false, entry: Entry::Open };
+        let setup =
+            Setup { quorum: self.quorum, is_tiered: false, entry: Entry::Open, properties: &|_, _| String::new() };
         let cluster = Cluster::format((&self.kafka, self.milena, None), self.kinds, setup, None, None, &home)?;
         let cluster = self.cluster.insert(cluster);
         if let Some(store) = &self.store {

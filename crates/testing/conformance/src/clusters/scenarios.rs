@@ -53,6 +53,8 @@ pub enum Scenario {
     Chain,
     /// Files are corrupted, truncated, deleted and restored from backups, and the cluster must repair itself
     Repair,
+    /// A disk hangs or a listener is blocked, and clients must continue while the node stays alive. Needs root
+    Failover,
 }
 
 impl fmt::Display for Scenario {
@@ -68,6 +70,7 @@ impl fmt::Display for Scenario {
             Scenario::Upgrade => "upgrade",
             Scenario::Chain => "chain",
             Scenario::Repair => "repair",
+            Scenario::Failover => "failover",
         })
     }
 }
@@ -99,6 +102,7 @@ impl Scenario {
         Scenario::Takeover,
         Scenario::Chain,
         Scenario::Repair,
+        Scenario::Failover,
     ];
 
     pub(super) fn products(self) -> [Kind; 3] {
@@ -108,7 +112,8 @@ impl Scenario {
             | Scenario::Power
             | Scenario::Moves
             | Scenario::Chain
-            | Scenario::Repair => [Kind::Milena; 3],
+            | Scenario::Repair
+            | Scenario::Failover => [Kind::Milena; 3],
             Scenario::Beside => [Kind::Kafka, Kind::Milena, Kind::Kafka],
             Scenario::Among => [Kind::Milena, Kind::Kafka, Kind::Milena],
             Scenario::Takeover => [Kind::Kafka; 3],
@@ -140,7 +145,7 @@ impl Scenario {
             Scenario::Takeover => play(cluster, programs, &[], Stage::takeover),
             Scenario::Upgrade => play(cluster, programs, &[], Stage::upgrade),
             Scenario::Chain => chain::play(cluster, programs, Duration::from_secs(60 * length.minutes)),
-            Scenario::Repair => unreachable!("repair formats its own clusters"),
+            Scenario::Repair | Scenario::Failover => unreachable!("{self} formats its own clusters"),
         }
     }
 }
