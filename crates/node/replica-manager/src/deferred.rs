@@ -57,8 +57,8 @@ impl Deferred {
 }
 
 impl ReplicaManager {
-    /// Whether this node has lost a leadership during a stall since the last call. Requests that wait for that partition
-    /// cannot learn of it.
+    /// Whether this node has lost a leadership during a stall since the last call. Requests that wait for that
+    /// partition cannot learn of it.
     pub fn take_failover(&self) -> bool {
         self.stalled.has_failed_over.swap(false, Ordering::Relaxed)
     }

@@ -73,7 +73,7 @@ kinds! {
     PartitionsOffline => "partitions_offline": Stopped,
     /// Partitions are below `min.insync.replicas`, and reject writes with `acks=all`.
     ProducersRefused => "producers_refused": Stopped,
-    /// A running broker has a stalled log directory, or other brokers cannot reach it, so they take over its partitions.
+    /// A running broker has a stalled log directory, or other brokers cannot reach it, so its partitions fail over.
     BrokerImpaired => "broker_impaired": AtRisk,
     /// A broker is fenced, or unreachable from this machine.
     BrokerDown => "broker_down": AtRisk,
@@ -142,8 +142,8 @@ kinds! {
 }
 
 impl Kind {
-    /// Whether this kind makes a cluster unhealthy only on request. It describes a setup rather than an incident, and an
-    /// upgrade that adds such a check must not make scripts fail on an unchanged cluster.
+    /// Whether this kind makes a cluster unhealthy only on request. It describes a setup rather than an incident, and
+    /// an upgrade that adds such a check must not make scripts fail on an unchanged cluster.
     #[must_use]
     pub fn is_advisory(self) -> bool {
         matches!(self, Self::RackLossStopsWrites | Self::ConfigOverridden)

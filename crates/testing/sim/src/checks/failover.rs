@@ -1,7 +1,7 @@
 //! Writes resume while a disk is stalled or a listener is blocked, and a stall of all disks together moves nothing.
 //!
-//! This applies to a fault that hits a healthy cluster and meets no other, because only then are enough healthy replicas
-//! and controllers certain to remain.
+//! This applies to a fault that hits a healthy cluster and meets no other, because only then are enough healthy
+//! replicas and controllers certain to remain.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! Faults that leave a node alive: stalled disks and blocked listeners.
 //!
 //! One thread cannot stop in the middle of a call. So a step that writes to a stalled directory takes effect, but its
-//! worker or connection then does nothing until the stall ends, as if the call had not returned. The locks that it would
-//! hold are not simulated: the server's tests cover those.
+//! worker or connection then does nothing until the stall ends, as if the call had not returned. The locks that it
+//! would hold are not simulated: the server's tests cover those.
 
 use std::path::PathBuf;
 

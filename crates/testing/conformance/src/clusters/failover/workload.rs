@@ -1,7 +1,7 @@
 //! The clients in `suites/failover/`, and what their output shows.
 //!
-//! Each program runs several *streams*. A stream has a client of its own, and repeats one operation with rising sequence
-//! numbers. Its programs print these lines, with tabs between the fields:
+//! Each program runs several *streams*. A stream has a client of its own, and repeats one operation with rising
+//! sequence numbers. The programs print these lines, with tabs between the fields:
 //!
 //! | line | meaning |
 //! |---|---|
