@@ -138,6 +138,10 @@ impl Options {
                 println!("skipped: its applications do not authenticate");
                 continue;
             }
+            if scenario == Scenario::Failover && self.tiers {
+                println!("skipped: its topics are not tiered");
+                continue;
+            }
             report.record("clusters", &name, self.run_scenario(scenario, &folder.path().join(&name)));
         }
         if report.failed() > 0 {
