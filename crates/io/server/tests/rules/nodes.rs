@@ -68,7 +68,7 @@ impl Nodes {
                 ("log.retention.ms", "-1"),
                 ("remote.log.manager.task.interval.ms", "50"),
                 ("offsets.topic.num.partitions", "1"),
-                // No follower leaves the ISR, which would let producers go on without it.
+                // No follower leaves the ISR, which would let producers continue without it.
                 ("replica.lag.time.max.ms", "3600000"),
                 ("replica.socket.timeout.ms", "3600000"),
                 ("broker.session.timeout.ms", "3600000"),

@@ -103,7 +103,8 @@ public final class Workload {
     static void consume() {
         var epochs = new HashMap<Integer, Integer>();
         try (var consumer = consumer(Map.of())) {
-            consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(index -> new TopicPartition(TOPIC, index)).toList());
+            var partitions = IntStream.range(0, PARTITIONS).mapToObj(index -> new TopicPartition(TOPIC, index));
+            consumer.assign(partitions.toList());
             while (isRunning) {
                 for (var record : consumer.poll(Duration.ofMillis(INTERVAL_MS))) {
                     acknowledge("consume", record.partition(), record.value());
