@@ -527,7 +527,10 @@ impl SegmentList {
     pub(crate) fn reset(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
-        (state.listed, state.is_saved) = (Listed::default(), false);
+        // Otherwise a list from before the reset, which a backup may bring back, would not look outdated.
+        let saved = shared.list_bounds(&state.partition).map_or(0, |bounds| bounds.truncations);
+        let truncations = state.listed.truncations.max(saved);
+        (state.listed, state.is_saved) = (Listed { truncations, ..Listed::default() }, false);
         state.remove(shared, dir, None)
     }
 }

@@ -96,6 +96,30 @@ fn truncated_records_do_not_return_with_a_backup() {
 }
 
 #[test]
+fn a_backup_from_before_the_log_was_emptied_is_not_joined_to_later_segments() {
+    let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
+    for earlier_truncations in 0..3 {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config);
+        for _ in 0..earlier_truncations {
+            fetch(&mut log, &[3, 3]);
+            log.truncate_to(log.end().plus(-1)).unwrap();
+        }
+        fetch(&mut log, &[3, 3, 3]);
+        let backup = back_up(&node);
+        log.truncate_fully(Offset::ZERO, NOW).unwrap();
+        fetch(&mut log, &[4; 9]);
+        let current = content(&node, &mut log).batches;
+        // The broker is killed before its next checkpoint, so only the truncation count can reveal the backup.
+        restore(&node, &backup);
+
+        let mut log = open_accepting_loss(&mut node, config);
+        let served = content(&node, &mut log).batches;
+        assert!(served.iter().all(|batch| current.contains(batch)), "after {earlier_truncations} truncations");
+    }
+}
+
+#[test]
 fn truncated_batches_of_a_backup_are_repaired_although_they_have_other_boundaries() {
     let is_list = |name: &str| name == segment_list::FILE_NAME;
     for (truncated, replacing) in [(2, 3), (3, 2), (5, 2)] {
