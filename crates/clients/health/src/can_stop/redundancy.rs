@@ -61,8 +61,10 @@ impl StopCheck<'_> {
         let name = TopicPartition::new(&topic.name, partition.index);
         let is_this = |other: &TopicPartition| *other == name;
         let statuses = self.snapshot.statuses();
-        // To an impaired leader, all followers look stalled.
-        let leader = partition.leader.filter(|leader| !self.snapshot.is_replica_impaired(*leader, &name));
+        // To an unreachable leader, all followers look stalled. A stalled directory is no such excuse: what its broker
+        // still leads after the failover is in another directory, or has no other candidate.
+        let is_unreachable = |id: BrokerId| self.snapshot.is_impaired(id) && !self.snapshot.has_stalled_dir(id);
+        let leader = partition.leader.filter(|leader| !is_unreachable(*leader));
         let stalls = leader.into_iter().flat_map(|leader| statuses.stalled_followers(leader));
         let mut stalls = stalls.filter(|stall| stall.follower == id && id != self.node);
         stalls.any(|stall| stall.partitions.omitted > 0 || stall.partitions.items.iter().any(is_this))

@@ -107,6 +107,18 @@ fn a_stalled_follower_blocks_only_its_partitions_and_not_its_own_restart() {
 }
 
 #[test]
+fn only_an_unreachable_leader_is_wrong_about_its_stalled_followers() {
+    let with_stalled_follower = |impair: fn(&mut ClusterSnapshot)| {
+        after(|cluster| {
+            cluster.stall(1, 2, "a", 0);
+            impair(cluster);
+        })
+    };
+    assert!(with_stalled_follower(|cluster| (2..=3).for_each(|from| cluster.report_unreachable(from, 1))).is_ok());
+    assert!(with_stalled_follower(|cluster| cluster.stall_directory(1)).is_err());
+}
+
+#[test]
 fn an_expired_certificate_blocks_unless_this_restart_renews_it() {
     let check = |id, peer, is_pending: bool| {
         after(|cluster| {

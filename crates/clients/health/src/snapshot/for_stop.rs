@@ -100,9 +100,14 @@ async fn probe_brokers(admin: &Admin, snapshot: &mut ClusterSnapshot) {
     let up = snapshot.cluster.nodes.iter().filter(|node| !node.fenced).collect::<Vec<_>>();
     let (ids, deadline) = (up.iter().map(|node| node.id).collect::<Vec<_>>(), Instant::now() + response_timeout(admin));
     let requests = ids.into_iter().map(async |id| (id, until(deadline, admin.node_status(id, Sections::CHECKS)).await));
-    let (reports, failed) = tokio::join!(join_all(requests), handshakes::failures(admin, up, response_timeout(admin)));
+    let (reports, failed) =
+        tokio::join!(join_all(requests), handshakes::failures(admin, up.clone(), response_timeout(admin)));
     let reports =
         reports.into_iter().filter_map(|(id, report)| keep(&mut snapshot.missing, Some(id), Fact::NodeStatus, report));
     snapshot.brokers.statuses = NodeStatuses::merge(reports.collect());
+    // A broker that is cut off by a stalled disk still completes handshakes, but closes at a Metadata request.
+    let silent = up.into_iter().filter(|node| snapshot.brokers.statuses.get(node.id).is_none());
+    let stalled = handshakes::stalled(admin, silent.filter(|node| !failed.contains_key(&node.id)).collect()).await;
+    snapshot.brokers.statuses.0.extend(stalled.into_iter().map(|status| (status.node_id, status)));
     snapshot.failed_handshakes = failed;
 }
