@@ -24,6 +24,9 @@ pub(super) fn describe(OverriddenConfigs(all): &OverriddenConfigs) -> (Sentence,
 }
 
 pub(super) fn advise(SetDefaults(wanted): &SetDefaults) -> Sentence {
+    if wanted.is_empty() {
+        return say!["the files differ between the nodes: change or remove those lines"];
+    }
     let changes =
         wanted.iter().map(|(name, value)| format!(" --set {}", escape::for_shell(&format!("{name}={value}"))));
     let command = format!("`milena config alter broker default{}`", String::from_iter(changes));

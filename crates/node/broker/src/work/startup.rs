@@ -168,10 +168,10 @@ impl Node {
             return;
         }
         let ignored = overridden.iter().map(|config| &*config.static_name).collect::<Vec<_>>().join(", ");
-        let changes = overridden.iter().map(|config| format!(" --set {}={}", config.name, config.static_value));
+        // The other nodes' files may differ, so only the CLI can tell which value to set.
         tracing::warn!(
-            target: LOG_TARGET, ignored, fix = format!("milena config alter broker default{}", String::from_iter(changes)),
-            "dynamic cluster defaults override configs in this node's file"
+            target: LOG_TARGET, ignored,
+            "dynamic cluster defaults override configs in this node's file; `milena cluster describe` shows the fix"
         );
     }
 }
