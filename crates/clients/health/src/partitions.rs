@@ -46,6 +46,8 @@ impl State {
 pub enum Why {
     Down,
     Unreachable,
+    /// Its broker seems down or unreachable, but reports a stalled log directory.
+    DiskStalled,
     DiskFailed,
     /// Its disk is full or has failed, and the broker has not told us which.
     DiskUnusable,
@@ -84,6 +86,7 @@ impl Why {
         match self {
             Self::Down => "down",
             Self::Unreachable => "unreachable",
+            Self::DiskStalled => "disk_stalled",
             Self::DiskFailed => "disk_failed",
             Self::DiskUnusable => "disk_unusable",
             Self::LogOffline => "log_offline",

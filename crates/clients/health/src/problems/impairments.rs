@@ -84,11 +84,21 @@ impl ClusterSnapshot {
     pub(crate) fn has_stalled_dir(&self, id: BrokerId) -> bool {
         matches!(self.impairment(id), Some(Impairment { cause: ImpairmentCause::StalledDirs(_), is_recovering: false }))
     }
+
+    /// Corrects the reasons of missing replicas, once the statuses show which silent brokers have a stalled disk.
+    pub(crate) fn attribute_to_stalled_disks(&mut self) {
+        let stalled: Vec<_> = self.broker_ids().filter(|id| self.has_stalled_dir(*id)).collect();
+        for (id, why) in self.unhealthy.iter_mut().flat_map(|one| one.health.missing.iter_mut()) {
+            if matches!(why, Why::Down | Why::Unreachable) && stalled.contains(id) {
+                *why = Why::DiskStalled;
+            }
+        }
+    }
 }
 
 /// Whether an outage is only the expected result of a failover. One that affects clients keeps its own problem.
 pub(super) fn explains(snapshot: &ClusterSnapshot, outage: &Outage<'_>) -> bool {
-    matches!(outage.why, Why::Down | Why::Unreachable | Why::CutOff | Why::Behind)
+    matches!(outage.why, Why::Down | Why::Unreachable | Why::DiskStalled | Why::CutOff | Why::Behind)
         && outage.brokers.iter().all(|id| snapshot.impairment(*id).is_some())
         && outage.unhealthy.iter().all(|one| one.health.state < State::UnderMinIsr)
 }
@@ -160,10 +170,15 @@ mod tests {
         let mut cluster = snapshot(&[1], &[("t", &[(2, &[2, 3])])]);
         assert_eq!(kinds(&cluster), [Kind::BrokerDown]);
         cluster.stall_directory(1);
+        cluster.attribute_to_stalled_disks();
         assert_eq!(kinds(&cluster), [Kind::BrokerImpaired]);
+        assert_eq!(cluster.state_of(BrokerId(1)), "stalled disk");
+        assert_eq!(cluster.unhealthy[0].health.missing[&BrokerId(1)], Why::DiskStalled);
 
         let mut cluster = snapshot(&[1], &[("t", &[(2, &[2])])]);
         cluster.stall_directory(1);
+        cluster.attribute_to_stalled_disks();
         assert_eq!(kinds(&cluster), [Kind::ProducersRefused, Kind::BrokerImpaired]);
+        assert_eq!(diagnose(&cluster)[0].remedies[0], Remedy::Impairment(ImpairmentRemedy::FixDisk(BrokerId(1))));
     }
 }

@@ -19,6 +19,7 @@ impl ClusterSnapshot {
     #[must_use]
     pub fn state_of(&self, id: BrokerId) -> String {
         match self.brokers.downtime(id) {
+            _ if self.has_stalled_dir(id) => "stalled disk".to_owned(),
             Some(time) => format!("down for {time}"),
             None if self.is_drained(id) => "up, drained".to_owned(),
             None if self.brokers.is_cordoned(id) => "up, cordoned".to_owned(),
@@ -114,6 +115,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
     match why {
         Why::Down => say![brokers, is, " down"],
         Why::Unreachable => say![brokers, is, " unreachable from this machine"],
+        Why::DiskStalled => say![disks, brokers, if one { " has" } else { " have" }, " stalled"],
         Why::DiskFailed => say![disks, brokers, " failed or", is, " inaccessible"],
         Why::DiskUnusable => say![disks, brokers, is, " full or", if one { " has" } else { " have" }, " failed"],
         Why::LogOffline => say![brokers, " cannot open the log"],

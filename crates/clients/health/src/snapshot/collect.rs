@@ -63,6 +63,7 @@ impl ClusterSnapshot {
         );
         snapshot.failed_handshakes = failed;
         snapshot.brokers.statuses.0.extend(stalled.into_iter().map(|status| (status.node_id, status)));
+        snapshot.attribute_to_stalled_disks();
         Ok(snapshot)
     }
 
