@@ -172,7 +172,12 @@ impl Topics {
 
     /// The same without those that are stalled, for work that goes through all of them and comes again.
     pub fn responsive(&self) -> impl Iterator<Item = Arc<Partition>> + use<> {
-        self.partitions().into_iter().filter(|partition| !partition.is_stalled(LockTimeout::Long))
+        // Otherwise, each partition of a stalled directory would cost another long wait.
+        let timeout = |partition: &Partition| match partition.is_in_stalled_dir() {
+            true => LockTimeout::Short,
+            false => LockTimeout::Long,
+        };
+        self.partitions().into_iter().filter(move |partition| !partition.is_stalled(timeout(partition)))
     }
 
     /// All partitions, whether or not their logs are open.

@@ -119,7 +119,8 @@ fn write_transactions(node: &Node, responsive: &[Arc<Partition>], now: Now, out:
     let (mut late, mut held) = (0, Vec::new());
     for partition in responsive {
         // Only the first open transaction holds consumers back.
-        let Some(open) = partition.open_transactions().into_iter().next() else { continue };
+        let open = partition.open_transactions().into_iter().next();
+        let Some(open) = open.filter(|_| !partition.is_in_stalled_dir()) else { continue };
         let Some(began) = partition.batch_timestamp_at(open.start) else { continue };
         let age_ms = now.wall.0.saturating_sub(began.0);
         late += i64::from(age_ms > late_ms);

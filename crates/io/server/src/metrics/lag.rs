@@ -126,8 +126,8 @@ fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
 
 /// Adds the age of the next record to each lag.
 fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
-    let mut known = ages.0.lock();
-    let before = std::mem::take(&mut *known);
+    // A read may hang, so later scrapes must not wait for this one.
+    let (before, mut known) = (ages.0.lock().clone(), SortedMap::new());
     let mut reads = 0;
     for lag in lags.iter_mut().filter(|lag| lag.ms.is_none()) {
         let key = (lag.partition.topic_id(), lag.partition.index(), lag.next);
@@ -139,7 +139,8 @@ fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
                 high_watermark: end,
                 only_markers: lag.partition.end_before_trailing_markers().is_some_and(|at| lag.next >= at),
             };
-            (reads <= READS_MAX).then(|| lag.partition.batch_timestamp_at(lag.next).ok_or_else(none))
+            (reads <= READS_MAX && !lag.partition.is_in_stalled_dir())
+                .then(|| lag.partition.batch_timestamp_at(lag.next).ok_or_else(none))
         });
         if let Some(found) = found {
             known.insert(key, found);
@@ -149,6 +150,7 @@ fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
             }
         }
     }
+    *ages.0.lock() = known;
 }
 
 fn write_lag(lags: &[Lag], out: &mut Writer) {
