@@ -4,6 +4,10 @@
 //! A request that hangs on a stalled disk never gets a response, so its client would learn of the new leader only after
 //! its own timeout. After a failover, the driver therefore [closes](Impairments::abandons_before) those connections.
 //!
+//! A follower's fetch covers all log directories, so one that hangs also stops the replication of the healthy ones. It
+//! is closed [as soon as](Impairments::abandons_followers_before) a directory fails a check, and the next fetch skips
+//! that directory.
+//!
 //! If the stall also keeps this node from applying metadata, it is *cut off*: it cannot know where its partitions have
 //! moved. It then closes a connection at its first request for data, so that the client turns to another broker.
 
@@ -31,12 +35,19 @@ struct Abandonment {
     after_ms: u64,
 }
 
+impl Abandonment {
+    fn before(self, now: Monotonic) -> Option<Monotonic> {
+        (now < self.until).then(|| Monotonic(now.0.saturating_sub(self.after_ms * 1_000_000)))
+    }
+}
+
 /// The latest results of the checks. No lock here is held during disk I/O.
 #[derive(Debug)]
 pub struct Impairments {
     /// `None` while detection is off.
     found: Mutex<Option<ImpairmentCheck>>,
     abandonment: Mutex<Abandonment>,
+    follower_abandonment: Mutex<Abandonment>,
     is_cut_off: AtomicBool,
     /// Whether the cause is that Raft itself waits for the disk.
     is_raft_stuck: AtomicBool,
@@ -57,6 +68,7 @@ impl Impairments {
         Self {
             found: Mutex::default(),
             abandonment: Mutex::default(),
+            follower_abandonment: Mutex::default(),
             is_cut_off: AtomicBool::new(false),
             is_raft_stuck: AtomicBool::new(false),
             probes: (0..dirs).map(|_| ProbeRequest::default()).collect(),
@@ -74,8 +86,14 @@ impl Impairments {
     /// then. It has to ask at least twice a second.
     #[must_use]
     pub fn abandons_before(&self, now: Monotonic) -> Option<Monotonic> {
-        let Abandonment { until, after_ms } = *self.abandonment.lock();
-        (now < until).then(|| Monotonic(now.0.saturating_sub(after_ms * 1_000_000)))
+        self.abandonment.lock().before(now)
+    }
+
+    /// The same for the connections of followers. If the driver closes any, it has to
+    /// [report](replica_manager::LogDirs::note_hung_fetch) that.
+    #[must_use]
+    pub fn abandons_followers_before(&self, now: Monotonic) -> Option<Monotonic> {
+        self.follower_abandonment.lock().before(now)
     }
 
     /// Whether a listener has to turn requests away; see the [module](self). A controller listener does while Raft is

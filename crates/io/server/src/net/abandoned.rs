@@ -1,4 +1,4 @@
-//! Closes connections whose requests hang on a stalled disk after a [failover](broker::impairments).
+//! Closes connections whose requests hang on a [stalled disk](broker::impairments).
 //!
 //! The connection's own thread may be blocked in the kernel, so another one shuts the socket down. The client then
 //! refreshes its metadata, and finds the new leader.
@@ -30,16 +30,19 @@ pub struct Waits(Mutex<SortedMap<u64, Arc<Wait>>>);
 #[derive(Debug)]
 pub(super) struct Wait {
     since: AtomicU64,
+    is_follower: AtomicBool,
     is_abandoned: AtomicBool,
     stream: Weak<TcpStream>,
 }
 
 impl Wait {
     pub(super) fn new(stream: Weak<TcpStream>) -> Arc<Self> {
-        Arc::new(Self { since: AtomicU64::new(IDLE), is_abandoned: AtomicBool::new(false), stream })
+        let [is_follower, is_abandoned] = Default::default();
+        Arc::new(Self { since: AtomicU64::new(IDLE), is_follower, is_abandoned, stream })
     }
 
-    pub(super) fn note_request(&self, now: Monotonic) {
+    pub(super) fn note_request(&self, now: Monotonic, is_follower: bool) {
+        self.is_follower.store(is_follower, Ordering::Relaxed);
         if self.since.load(Ordering::Relaxed) == IDLE {
             self.since.store(now.0, Ordering::Relaxed);
         }
@@ -66,9 +69,9 @@ impl Waits {
     }
 
     /// Returns how many connections it has closed.
-    fn abandon(&self, before: Monotonic) -> usize {
+    fn abandon(&self, before: Monotonic, is_affected: impl Fn(&Wait) -> bool) -> usize {
         let all = self.0.lock();
-        let overdue = all.values().filter(|wait| wait.since.load(Ordering::Relaxed) <= before.0);
+        let overdue = all.values().filter(|wait| wait.since.load(Ordering::Relaxed) <= before.0 && is_affected(wait));
         let new = overdue.filter(|wait| !wait.is_abandoned.swap(true, Ordering::Relaxed));
         new.filter_map(|wait| wait.stream.upgrade()?.shutdown(Shutdown::Both).ok()).count()
     }
@@ -78,8 +81,15 @@ impl Waits {
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let before = shared.node.impairments.abandons_before(shared.clock.mono());
-        if let Some(connections @ 1..) = before.map(|before| shared.waits.abandon(before)) {
+        let (Shared { node, waits, .. }, now) = (&*shared, shared.clock.mono());
+        let is_follower = |wait: &Wait| wait.is_follower.load(Ordering::Relaxed);
+        let before = node.impairments.abandons_followers_before(now);
+        if let Some(connections @ 1..) = before.map(|before| waits.abandon(before, is_follower)) {
+            node.replicas.dirs.note_hung_fetch();
+            tracing::warn!(connections, "closed connections of followers, so that they can replicate the other disks");
+        }
+        let before = node.impairments.abandons_before(now);
+        if let Some(connections @ 1..) = before.map(|before| waits.abandon(before, |_| true)) {
             tracing::warn!(connections, "closed connections whose requests were waiting for a stalled disk");
         }
     }

@@ -430,7 +430,7 @@ impl Connection {
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     consumed += FRAME_SIZE_LEN + frame.len();
-                    self.wait.note_request(now.mono);
+                    self.wait.note_request(now.mono, self.peer.is_follower.get());
                     let action = handle_request(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
                     if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, ResponseAction::Close(_))) {

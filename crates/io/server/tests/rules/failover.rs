@@ -87,6 +87,35 @@ fn a_leader_whose_log_directory_hangs_is_replaced() {
 }
 
 #[test]
+fn a_read_that_hangs_does_not_keep_a_follower_from_the_other_directory() {
+    let mut nodes = nodes(&[]);
+    nodes.create("healthy", &[]);
+    nodes.create_with_replicas(vec![BrokerId(1), BrokerId(3)], TOPIC, &[("min.insync.replicas", "1")]);
+    assert_eq!(dir_of(&nodes, 0), "/second/");
+    // The test takes the place of this follower. Without it there is no failover, which would end the fetch too.
+    nodes.servers.pop().unwrap().stop().unwrap();
+    for topic in ["healthy", TOPIC] {
+        nodes.write(topic, "a");
+    }
+    let from_start = [fetch_partition(0, 0)];
+    let request = fetch_request(&[("healthy", &from_start), (TOPIC, &from_start)]);
+    let request = FetchRequest { replica_id: BrokerId(3), ..request };
+    let mut follower = nodes.client();
+    follower.ask(12, &request);
+
+    nodes.freezers[0].freeze("/second/");
+    assert!(follower.try_ask(12, &request).is_none(), "its connection is closed");
+    assert_eventually("the next fetch skips the stalled directory", || {
+        let mut follower = nodes.client();
+        follower.ask(12, &FetchRequest { topics: Vec::new(), ..request.clone() });
+        follower.try_ask(12, &request).is_some_and(|response| {
+            let codes = response.responses.iter().map(|topic| topic.partitions[0].error_code);
+            codes.eq([ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR])
+        })
+    });
+}
+
+#[test]
 fn a_leader_whose_fsyncs_hang_is_replaced() {
     let nodes = nodes(&[("milena.durability", "power-loss")]);
     nodes.assert_fails_over(0, || nodes.freezers[0].freeze_syncs(dir_of(&nodes, 0)));

@@ -121,6 +121,15 @@ impl Nodes {
     pub(crate) fn create_on(&self, leader: usize, name: &'static str, configs: &[(&'static str, &'static str)]) {
         let mut broker_ids: Vec<_> = (1..=self.servers.len() as i32).map(BrokerId).collect();
         broker_ids.rotate_left(leader);
+        self.create_with_replicas(broker_ids, name, configs);
+    }
+
+    pub(crate) fn create_with_replicas(
+        &self,
+        broker_ids: Vec<BrokerId>,
+        name: &'static str,
+        configs: &[(&'static str, &'static str)],
+    ) {
         let config = |(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
             name: (*name).into(),
             value: Some((*value).into()),

@@ -43,8 +43,14 @@ impl Worker for ImpairmentChecker {
         if self.due <= now.mono {
             let interval_ms = (node.config.quorum.broker_session_timeout_ms / u64::from(CHECKS_PER_SESSION)).max(1);
             let image = node.image();
-            if node.metadata_cache.config_layers(&image).boolean(DETECTION_ENABLE) {
+            let configs = node.metadata_cache.config_layers(&image);
+            if configs.boolean(DETECTION_ENABLE) {
                 self.check_dirs(node);
+                if node.replicas.dirs.are_partly_stalled() {
+                    let wait_ms = u64::try_from(configs.int("replica.fetch.wait.max.ms")).unwrap_or(0);
+                    *node.impairments.follower_abandonment.lock() =
+                        Abandonment { until: now.mono.plus_ms(interval_ms), after_ms: wait_ms + interval_ms };
+                }
                 self.peers.check(node, &image, interval_ms, now.mono);
                 self.workers.check(&node.impairments.shared_workers);
                 self.release_clients(node, interval_ms, now.mono);

@@ -76,8 +76,13 @@ pub struct DataDir {
     is_familiar: AtomicBool,
     /// Each partition in it that is stalled has a clone.
     stalls: Stall,
+    /// Whether the last check found that writes or fsyncs do not complete.
+    is_suspect: AtomicBool,
     /// Whether the last check found that no write completes.
     blocks_writes: AtomicBool,
+    /// Whether a follower's fetch has hung since the directory became suspect. A check cannot tell, because its own
+    /// reads would come from the page cache.
+    blocks_reads: AtomicBool,
     /// Whether it has been stalled long enough for a failover.
     is_impaired: AtomicBool,
 }
@@ -101,7 +106,9 @@ impl DataDir {
             changes: Changes::default(),
             partitions: AtomicUsize::new(0),
             stalls: Stall::default(),
+            is_suspect: AtomicBool::new(false),
             blocks_writes: AtomicBool::new(false),
+            blocks_reads: AtomicBool::new(false),
             is_impaired: AtomicBool::new(false),
             is_given_up: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
@@ -141,8 +148,18 @@ impl DataDir {
 
     /// Takes the result of the broker's [impairment](metadata::impairment) check.
     pub fn note_check(&self, stalled: Option<DiskCall>, is_impaired: bool) {
+        self.is_suspect.store(stalled.is_some(), Ordering::Relaxed);
+        self.blocks_reads.fetch_and(stalled.is_some(), Ordering::Relaxed);
         self.blocks_writes.store(stalled == Some(DiskCall::Write), Ordering::Relaxed);
         self.is_impaired.store(is_impaired, Ordering::Relaxed);
+    }
+
+    fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn blocks_reads(&self) -> bool {
+        self.blocks_reads.load(Ordering::Relaxed)
     }
 
     pub(crate) fn blocks_writes(&self) -> bool {
@@ -364,6 +381,17 @@ impl LogDirs {
     #[must_use]
     pub fn is_any_stalled(&self) -> bool {
         self.all().any(|dir| dir.is_stalled())
+    }
+
+    /// Whether one of `log.dirs` seems stalled, while another one works.
+    #[must_use]
+    pub fn are_partly_stalled(&self) -> bool {
+        self.online().any(|dir| dir.is_suspect()) && self.online().any(|dir| !dir.is_suspect())
+    }
+
+    /// Keeps followers away from the directories that seem stalled, until those pass a check.
+    pub fn note_hung_fetch(&self) {
+        self.online().for_each(|dir| dir.blocks_reads.store(dir.is_suspect(), Ordering::Relaxed));
     }
 
     /// The directory of the metadata log.

@@ -140,6 +140,12 @@ impl Partition {
         self.dir().is_some_and(|dir| dir.is_stalled())
     }
 
+    /// Whether a read from its log directory may hang.
+    #[must_use]
+    pub fn would_block_reader(&self) -> bool {
+        self.dir.load().as_ref().is_some_and(|dir| dir.blocks_reads())
+    }
+
     /// Whether a write to its log directory would hang.
     pub(crate) fn would_block_writer(&self) -> bool {
         self.dir.load().as_ref().is_some_and(|dir| dir.blocks_writes())

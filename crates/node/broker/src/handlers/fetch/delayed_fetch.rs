@@ -220,8 +220,13 @@ impl FetchOperation {
         };
         let found = replicas.topics.find_within(topic, *partition, lock_timeout);
         let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();
-        let is_stalled = matches!(found, Err(ErrorCode::KAFKA_STORAGE_ERROR))
-            && replicas.topics.find_without_opening(topic, *partition).is_ok_and(may_be_used);
+        let is_stalled = match &found {
+            Ok(partition) => partition.would_block_reader(),
+            Err(ErrorCode::KAFKA_STORAGE_ERROR) => {
+                replicas.topics.find_without_opening(topic, *partition).is_ok_and(may_be_used)
+            }
+            Err(_) => false,
+        };
         (!is_stalled).then_some(found)
     }
 
