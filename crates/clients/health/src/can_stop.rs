@@ -232,6 +232,8 @@ impl<'a> StopCheck<'a> {
         let (snapshot, is_voter) = (self.snapshot, self.snapshot.is_voter(self.node));
         // Brokers relay the status of controllers only every few seconds, and stopping a broker hardly affects those.
         let relevant = self.needed.iter().filter(|id| is_voter || snapshot.brokers.is_up(**id)).chain([&self.node]);
+        // The checks of a node with a stalled disk hang too.
+        let relevant = relevant.filter(|id| !snapshot.has_stalled_dir(**id));
         let ages = relevant.filter_map(|id| snapshot.statuses().get(*id)).flat_map(|status| {
             // A first check that is still running is worth waiting for, until it would be overdue.
             let directories = status.directories.as_ref().map(|check| check.age_ms.unwrap_or(CHECK_OVERDUE_MS - 1));

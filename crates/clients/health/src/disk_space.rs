@@ -28,6 +28,7 @@ use super::{
 pub enum DiskTrouble {
     Full,
     Failed,
+    Stalled,
     /// The disk works, but the node cannot open the log, for example for lack of open files.
     ClosedLog,
 }

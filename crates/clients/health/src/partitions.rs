@@ -46,7 +46,7 @@ impl State {
 pub enum Why {
     Down,
     Unreachable,
-    /// Its broker seems down or unreachable, but reports a stalled log directory.
+    /// Its broker reports a stalled log directory, which may make it seem down or unreachable.
     DiskStalled,
     DiskFailed,
     /// Its disk is full or has failed, and the broker has not told us which.
@@ -135,6 +135,7 @@ impl Health {
             }),
             () if offline.contains(id) => Some(match brokers.why_closed(*id, topic, partition.index) {
                 DiskTrouble::Full => Why::DiskFull,
+                DiskTrouble::Stalled => Why::DiskStalled,
                 DiskTrouble::Failed | DiskTrouble::ClosedLog => Why::LogOffline,
             }),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,

@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use super::{Blocker, StopCheck, UnfitReplica};
-use crate::{MinIsr, node_status::CHECK_OVERDUE_MS};
+use crate::{DiskTrouble, MinIsr, node_status::CHECK_OVERDUE_MS};
 
 /// What a partition or the quorum loses while the node is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +50,17 @@ impl StopCheck<'_> {
         !self.partition_losses().avoidable.is_empty()
     }
 
+    fn stall(&self, id: BrokerId) -> Option<DiskTrouble> {
+        self.snapshot.has_stalled_dir(id).then_some(DiskTrouble::Stalled)
+    }
+
+    fn trouble_of_voter(&self, id: BrokerId) -> Option<DiskTrouble> {
+        self.stall(id).or_else(|| self.snapshot.brokers.trouble_of_voter(id))
+    }
+
     fn bad_disk(&self, id: BrokerId, topic: &Topic, partition: &Partition) -> Option<UnfitReplica> {
-        let trouble = self.snapshot.brokers.trouble_of_replica(id, &topic.name, partition.index)?;
+        let trouble =
+            self.stall(id).or_else(|| self.snapshot.brokers.trouble_of_replica(id, &topic.name, partition.index))?;
         (id != self.node).then_some(UnfitReplica::Disk(id, trouble))
     }
 
@@ -102,7 +111,11 @@ impl StopCheck<'_> {
                 Loss::Avoidable => {
                     let bad_disk = partition.replicas.iter().find_map(|id| self.bad_disk(*id, topic, partition));
                     let stalled = partition.isr.iter().copied().find(|id| self.is_stalled(*id, topic, partition));
-                    losses.bad_disk = losses.bad_disk.or(bad_disk);
+                    // Until the failover, the followers of a leader with a stalled disk look stalled themselves.
+                    let own_disk =
+                        self.stall(self.node).filter(|_| stalled.is_some() && partition.leader == Some(self.node));
+                    let own_disk = own_disk.map(|trouble| UnfitReplica::Disk(self.node, trouble));
+                    losses.bad_disk = losses.bad_disk.or(bad_disk).or(own_disk);
                     losses.stalled = losses.stalled.or(stalled.map(UnfitReplica::Stalled));
                     losses.unclean = losses.unclean.or_else(|| has_failed.then(|| name.clone()));
                     losses.avoidable.push(name);
@@ -118,10 +131,7 @@ impl StopCheck<'_> {
 
     pub(super) fn quorum_loss(&self) -> Option<Loss> {
         let unfit = self.other_voters().filter(|id| {
-            self.is_silent(*id)
-                || self.with_file_faults.contains(id)
-                || self.snapshot.has_stalled_dir(*id)
-                || self.snapshot.brokers.trouble_of_voter(*id).is_some()
+            self.is_silent(*id) || self.with_file_faults.contains(id) || self.trouble_of_voter(*id).is_some()
         });
         of_quorum(self.snapshot.quorum.as_ref()?, self.node, self.voters_since, &unfit.collect::<Vec<_>>())
     }
@@ -129,8 +139,9 @@ impl StopCheck<'_> {
     pub(super) fn redundancy_blockers(&self, losses: &PartitionLosses, lacks_majority: bool) -> Vec<Blocker> {
         let brokers = &self.snapshot.brokers;
         let voter_disk = self.other_voters().filter(|_| lacks_majority).find_map(|node| {
-            let is_certain = brokers.metadata_dir(node).is_some();
-            Some(Blocker::VoterDisk { node, trouble: brokers.trouble_of_voter(node)?, is_certain })
+            let trouble = self.trouble_of_voter(node)?;
+            let is_certain = brokers.metadata_dir(node).is_some() && trouble != DiskTrouble::Stalled;
+            Some(Blocker::VoterDisk { node, trouble, is_certain })
         });
         let (partitions, cause) = (losses.avoidable.clone(), losses.bad_disk.or(losses.stalled));
         let mut too_few = (!partitions.is_empty()).then_some(Blocker::TooFewInSync { partitions, cause });

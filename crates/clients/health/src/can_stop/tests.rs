@@ -115,7 +115,20 @@ fn only_an_unreachable_leader_is_wrong_about_its_stalled_followers() {
         })
     };
     assert!(with_stalled_follower(|cluster| (2..=3).for_each(|from| cluster.report_unreachable(from, 1))).is_ok());
-    assert!(with_stalled_follower(|cluster| cluster.stall_directory(1)).is_err());
+    let cause = Some(UnfitReplica::Disk(BrokerId(1), DiskTrouble::Stalled));
+    let blocker = Blocker::TooFewInSync { partitions: vec![partition()], cause };
+    assert_eq!(with_stalled_follower(|cluster| cluster.stall_directory(1)), Err(vec![blocker]));
+}
+
+#[test]
+fn a_stalled_disk_is_named_and_its_checks_are_not_awaited() {
+    let blockers = after(|cluster| cluster.stall_directory(2)).unwrap_err();
+    assert!(blockers.iter().all(|it| it.to_string().ends_with("disk on node 2 has stalled")), "{blockers:?}");
+    let own = after(|cluster| {
+        cluster.stall_directory(1);
+        cluster.status(1).directories.as_mut().unwrap().age_ms = Some(9000);
+    });
+    assert_eq!(own.unwrap().oldest_check.unwrap().as_secs(), 0);
 }
 
 #[test]

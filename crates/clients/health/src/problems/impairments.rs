@@ -85,11 +85,11 @@ impl ClusterSnapshot {
         matches!(self.impairment(id), Some(Impairment { cause: ImpairmentCause::StalledDirs(_), is_recovering: false }))
     }
 
-    /// Corrects the reasons of missing replicas, once the statuses show which silent brokers have a stalled disk.
+    /// Corrects the reasons of missing replicas, once the statuses show which brokers have a stalled disk.
     pub(crate) fn attribute_to_stalled_disks(&mut self) {
         let stalled: Vec<_> = self.broker_ids().filter(|id| self.has_stalled_dir(*id)).collect();
         for (id, why) in self.unhealthy.iter_mut().flat_map(|one| one.health.missing.iter_mut()) {
-            if matches!(why, Why::Down | Why::Unreachable) && stalled.contains(id) {
+            if matches!(why, Why::Down | Why::Unreachable | Why::CaughtUp) && stalled.contains(id) {
                 *why = Why::DiskStalled;
             }
         }

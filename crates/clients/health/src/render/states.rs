@@ -39,6 +39,7 @@ impl fmt::Display for DiskTrouble {
         f.write_str(match self {
             Self::Full => "is full",
             Self::Failed => "has failed",
+            Self::Stalled => "has stalled",
             Self::ClosedLog => "has a log that the node cannot open; check its server log",
         })
     }
