@@ -1,7 +1,8 @@
 //! The coordinators of groups, transactions and share groups.
 //!
 //! - Each has the state that its log has: beside each there is a *shadow*, which does nothing but replay the log. Now
-//!   and then the shadow begins again, so that it also sees what compaction has left.
+//!   and then the shadow begins again, so that it also sees what compaction has left. A corrupted log is replayed only
+//!   at the end of the run, after its repair.
 //! - The node that coordinates a partition leads it.
 //! - Consumer groups and classic ones keep [their rules](coordinator::group::GroupCoordinator::check), and no epoch
 //!   goes back.
@@ -53,7 +54,10 @@ impl<C: CoordinatorKind + Debug> Shadows<C> {
             if problem.is_some() || partition.is_offline() || partition.dir().is_some_and(|dir| dir.is_offline()) {
                 return;
             }
-            if corrupted.contains(&partition.topic_id()) {
+            if partition.check_leader(LeaderEpoch::NONE).is_err() {
+                problem = Some(format!("{partition:?} is coordinated, and led by another node"));
+            }
+            if problem.is_some() || corrupted.contains(&partition.topic_id()) {
                 return;
             }
             let key = (host, partition.index());
@@ -79,9 +83,6 @@ impl<C: CoordinatorKind + Debug> Shadows<C> {
         core: &C,
         end: Offset,
     ) -> Result<(), String> {
-        if partition.check_leader(LeaderEpoch::NONE).is_err() {
-            return Err(format!("{partition:?} is coordinated, and led by another node"));
-        }
         let shadow = match known {
             Some(known) if known.end == partition.log_end() => known,
             known => {
@@ -152,6 +153,18 @@ impl Coordinators {
 }
 
 impl World {
+    /// Includes the logs that were corrupted. Only a discard may remove records whose state a coordinator keeps.
+    pub(crate) fn check_repaired_coordinators(&mut self) -> Result<(), String> {
+        let topics = (0..self.replicas.len()).map(|log| self.topic_of(log));
+        let lossy = topics.filter(|topic| self.history.ledger.has_lost_records(&topic.name));
+        let lossy: Vec<_> = lossy.map(|topic| topic.id).collect();
+        for (i, host) in self.hosts.iter().enumerate() {
+            let Some(node) = &host.node else { continue };
+            self.checks.coordinators.check(i, node, host.a_disk_failed, &lossy)?;
+        }
+        Ok(())
+    }
+
     /// A consumer group whose members do not have yet what they are to have.
     pub(crate) fn unsettled(&self) -> Option<String> {
         let mut found = None;

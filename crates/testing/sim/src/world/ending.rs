@@ -25,6 +25,7 @@ impl World {
             self.replace_auditors();
         }
         self.await_recovery()?;
+        self.check_repaired_coordinators().or_fail(Check::Coordinators)?;
         self.fetch_all_offsets()?;
         for death in self.plan.final_crashes.clone() {
             self.restart_all(death)?;
