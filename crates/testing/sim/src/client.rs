@@ -3,7 +3,9 @@
 //! A client receives each event as an [`Input`] and acts through [`Cx`]: it connects, sends complete frames, and sets
 //! timers. [`Links`] manages its connections, its requests in flight, and what it knows about leaders.
 
+use coordinator::partition_for;
 use fastrand::Rng;
+use metadata::{Image, topic_name::CONSUMER_OFFSETS};
 use protocol::types::{BrokerId, Now};
 
 use crate::{history::History, trace::Trace};
@@ -49,6 +51,8 @@ pub(crate) struct Cx<'a> {
     /// There are no faults now, and the simulator waits for the cluster: a little work is enough to show that it works.
     pub(crate) is_calm: bool,
     pub(crate) nodes: &'a [BrokerId],
+    /// The newest metadata that any node has acted on. It is only for checks, because no real client knows it.
+    pub(crate) image: Option<&'a Image>,
     pub(crate) trace: &'a mut Trace,
     pub(crate) at_ns: u64,
     pub(crate) outputs: &'a mut Vec<Output>,
@@ -67,6 +71,13 @@ impl Cx<'_> {
             (true, false) => pace_us.min(300_000),
             (false, _) => pace_us,
         }
+    }
+
+    /// Whether a node is no longer a group's coordinator, which it may not know yet.
+    pub(crate) fn is_replaced_coordinator(&self, node: BrokerId, group: &str) -> bool {
+        let Some(topic) = self.image.and_then(|image| image.topics.by_name(CONSUMER_OFFSETS)) else { return false };
+        let index = partition_for(&group.into(), topic.partitions.len() as i32);
+        topic.partitions[&index].leader != Some(node)
     }
 
     /// Writes a line to the trace.

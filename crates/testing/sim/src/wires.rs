@@ -358,6 +358,7 @@ impl World {
             is_ending: self.is_ending || rests,
             is_calm,
             nodes: &self.nodes,
+            image: self.checks.newest_image().map(|image| &**image),
             trace: &mut self.trace,
             at_ns: self.time_ns,
             outputs: &mut outputs,

@@ -225,7 +225,11 @@ impl Member {
             topic_id: topic.id,
             partition_indexes: (0..self.partitions as i32).collect(),
         };
-        let floors = (0..self.partitions).map(|i| cx.history.committed_floor(&self.group, self.topic, i));
+        // A coordinator that is cut off cannot tell its own replacement from an outage of the other nodes. It has to
+        // serve offsets during the outage, so it may return old ones after the replacement.
+        let is_current = !cx.is_replaced_coordinator(to, &self.group);
+        let floor = |partition| cx.history.committed_floor(&self.group, self.topic, partition).filter(|_| is_current);
+        let floors = (0..self.partitions).map(floor);
         let kept = Kept::Fetch { floors: floors.collect() };
         let group = OffsetFetchRequestGroup { group_id: self.group(), topics: Some(vec![asked]), ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
