@@ -189,10 +189,11 @@ impl Guard {
             // Unless the change was undone, this writes no record. So it hides no node that has missed one.
             (self.is_settled, self.in_doubt, self.changes) = (false, self.in_doubt - 1, self.changes.saturating_sub(1));
         }
-        if !self.links.is_free() || self.is_over() {
+        // A request in doubt can still undo the last change.
+        if !self.links.is_free() || self.is_over() && self.in_doubt == 0 {
             return;
         }
-        if self.is_settled && cx.history.admission.felt < FELT {
+        if self.is_over() || self.is_settled && cx.history.admission.felt < FELT {
             return self.links.pause(cx, 50_000);
         }
         let Some(to) = self.links.anybody(cx) else { return };

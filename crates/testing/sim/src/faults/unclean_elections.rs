@@ -19,7 +19,9 @@ impl World {
     /// longest log from the controller, so this waits until there are none.
     pub(crate) fn accept_lost_ends(&mut self) -> Result<(), String> {
         let is_healthy = |host: &Host| {
-            host.node.as_ref().is_some_and(|node| node.is_up()) && !host.is_paused && !host.may_be_cut_short()
+            host.node.as_ref().is_some_and(|node| node.is_up() && !node.impairments.is_cut_off(false))
+                && !host.is_paused
+                && !host.may_be_cut_short()
         };
         let is_quiet = (self.is_ending || self.work.needs_calm()) && !self.has_stall_or_cut();
         if !self.history.a_log_lost_its_end || !is_quiet || !self.hosts.iter().all(is_healthy) {
