@@ -16,7 +16,8 @@ use crate::{
 const COMMIT_BYTES_MAX: u64 = 1000;
 
 impl World {
-    /// Fails a log directory other than the first, until the node starts again.
+    /// Fails a log directory other than the first, until the node starts again. The first has the metadata log: without
+    /// it the node exits and loses its unsynced writes, which a power cut already simulates.
     pub(super) fn fail_dir(&mut self, host: usize) {
         let one = &self.hosts[host];
         if one.a_disk_failed || one.node.is_none() && !one.is_starting {

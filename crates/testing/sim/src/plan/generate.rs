@@ -302,7 +302,8 @@ impl Generator<'_> {
             topics.push(self.add_plain_topic(UNCLEAN, false));
         }
         for i in 0..self.pick(&[1, 1, 2]) {
-            // Records with acks=1 may be lost when the only replica moves, as in Apache Kafka.
+            // Records with acks=1 may be lost when the only replica moves, as in Apache Kafka. Corruption needs
+            // the ledger, which cannot follow acknowledged records that are lost and replaced.
             let idempotent = i == 0 || self.has_any(&[Corruption, Reassignments]) || self.rng.bool();
             self.add(|pace_ms| Workload::Produce { topics: topics.clone(), idempotent, pace_ms });
         }
@@ -330,7 +331,10 @@ impl Generator<'_> {
     }
 
     fn add_transactions(&mut self) {
-        let ledger = self.has(Corruption);
+        // The ledger sees only a shared store.
+        let may_be_in_ledger =
+            !self.has_any(&[Pipelines, Restores]) && self.cluster.remote_store != Some(RemoteStore::Local);
+        let ledger = self.has(Corruption) || may_be_in_ledger && self.chance(20);
         // A batch has about 100 bytes, so most segments end inside a transaction.
         let configs = [("internal.segment.bytes", self.pick(&["200", "400", "800"]))];
         let partitions = if self.has(Restores) { 2 } else { self.rng.usize(1..=if ledger { 2 } else { 3 }) };

@@ -125,6 +125,8 @@ impl Cluster {
 
     fn validate_topic(&self, topic: &Topic) -> Validation {
         topic.replicas.iter().flatten().try_for_each(|id| self.has_node(*id))?;
+        // The ledger identifies batches by their bytes, which recompression changes. And after an unclean election, it
+        // could not tell a record that compaction has removed from one that was lost.
         let is_unsupported =
             topic.config("compression.type").is_some() || topic.is_compacted() && topic.allows_unclean_elections();
         let what = "`ledger = false` for compression, or for compaction with unclean elections";
