@@ -88,7 +88,10 @@ impl Pipeline {
 
     /// Lets no request start before a time. The default time stands for none.
     pub fn mute(&mut self, until: Monotonic) {
-        self.muted_until = self.muted_until.max(Some(until).filter(|until| *until > Monotonic::default()));
+        if until > Monotonic::default() {
+            protocol::mark!("quotas.throttles-client");
+            self.muted_until = self.muted_until.max(Some(until));
+        }
     }
 
     /// Whether the next request has to wait, even if no other is in progress.

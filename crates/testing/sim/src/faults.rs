@@ -179,6 +179,8 @@ impl World {
         if fault.kind.may_be_skipped() && counted(self) == counted_before {
             self.note(format_args!("skipped that fault: it is impossible now, or no system could survive it"));
             self.count("faults skipped");
+        } else {
+            self.summary.injected.extend(fault.kind.feature());
         }
         Ok(())
     }

@@ -101,7 +101,7 @@ struct Choices {
     /// Short for --with full-disks
     #[arg(long)]
     full_disks: bool,
-    /// Short for --with lost-disks
+    /// Short for --with lost-disks, unless there are too few hosts to lose one
     #[arg(long)]
     lost_disks: bool,
     /// Short for --without power-cuts
@@ -138,7 +138,7 @@ impl Choices {
             (self.open_files, OpenFiles),
             (self.mirrors, Mirrors),
             (self.full_disks, FullDisks),
-            (self.lost_disks, LostDisks),
+            (self.lost_disks && self.hosts.is_none_or(|hosts| LostDisks.fits(hosts)), LostDisks),
         ];
         let without = [
             (self.corruption == Some(self::Corruption::Repairable), LostBatches),
@@ -169,6 +169,10 @@ fn parse_seeds(text: &str) -> Result<Range<u64>> {
     Ok(seeds)
 }
 
+fn names<'a>(features: impl IntoIterator<Item = &'a Feature>) -> String {
+    features.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+}
+
 fn main() -> Result<()> {
     let args = Args::parse();
     if args.verbose {
@@ -187,17 +191,21 @@ fn main() -> Result<()> {
             Some(plan) => (plan.with_schedule(seed.try_into().context("a schedule has 32 bits")?), Default::default()),
             None => Plan::generate(seed, &args.choices.constraints())?,
         };
-        let features = features.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         if args.print {
-            let title = if written.is_some() { String::new() } else { format!("# Seed {seed}: {features}\n") };
+            let title =
+                if written.is_some() { String::new() } else { format!("# Seed {seed}: {}\n", names(&features)) };
             writeln!(io::stdout(), "{title}{plan}")?;
             continue;
         }
-        if only_seed.is_some() && written.is_none() {
-            println!("features: {features}");
+        let lists_features = only_seed.is_some() && written.is_none();
+        if lists_features {
+            println!("features: {}", names(&features));
         }
         match if args.verbose { replay(&plan) } else { run(&plan) } {
             Ok(summary) => {
+                if lists_features {
+                    println!("reached: {}", names(features.iter().filter(|it| !summary.has_missed(**it, &plan))));
+                }
                 passed += 1;
                 total.add(&summary);
             }

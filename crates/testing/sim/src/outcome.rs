@@ -2,7 +2,9 @@
 
 use std::{any::Any, fmt};
 
-use protocol::sorted::SortedMap;
+use protocol::sorted::{SortedMap, SortedSet};
+
+use crate::plan::{Feature, Plan};
 
 /// A rule that every run has to keep. Its name identifies a failure while the plan shrinks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,12 +107,21 @@ pub struct Summary {
     pub marks: SortedMap<&'static str, u64>,
     /// How many steps each kind of worker has done.
     pub worked: SortedMap<&'static str, u64>,
+    /// The features of which a fault was injected.
+    pub injected: SortedSet<Feature>,
 }
 
 impl Summary {
+    /// Whether the plan has faults of this feature, but all were skipped or waited for a mark in vain.
+    #[must_use]
+    pub fn has_missed(&self, feature: Feature, plan: &Plan) -> bool {
+        !self.injected.contains(&feature) && plan.cluster.has_fault(|kind| kind.feature() == Some(feature))
+    }
+
     /// Adds another run.
     pub fn add(&mut self, other: &Self) {
         self.digest = self.digest.rotate_left(1) ^ other.digest;
+        self.injected.extend(other.injected.iter().copied());
         let Self { happened, marks, worked, .. } = self;
         for (sum, counts) in [(happened, &other.happened), (marks, &other.marks), (worked, &other.worked)] {
             counts.iter().for_each(|(name, count)| *sum.entry(name).or_default() += count);

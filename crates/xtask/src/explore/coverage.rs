@@ -34,7 +34,7 @@ impl Coverage {
         for (_, mark) in output.lines().filter_map(|line| line.split_once(" mark ")) {
             self.marks.get_mut(mark).into_iter().for_each(|seeds| *seeds += 1);
         }
-        let features = output.lines().find_map(|line| line.strip_prefix("features: ")).unwrap_or_default();
+        let features = output.lines().find_map(|line| line.strip_prefix("reached: ")).unwrap_or_default();
         let features: BTreeSet<_> = features.split_whitespace().map(str::to_owned).collect();
         pairs(&features).for_each(|pair| *self.pairs.entry(pair).or_default() += 1);
         self.features.extend(features);
@@ -64,7 +64,7 @@ impl fmt::Display for Coverage {
         let reached = self.marks.len() - self.unreached_marks().count();
         let (combined, all) = (self.pairs.len(), pairs(&self.features).count());
         let (marks, features) = (self.marks.len(), self.features.len());
-        write!(f, "reached {reached} of {marks} marks, and {combined} of {all} pairs of the {features} features drawn")
+        write!(f, "reached {reached} of {marks} marks, and {combined} of {all} pairs of the {features} features")
     }
 }
 
@@ -75,8 +75,10 @@ mod tests {
     #[test]
     fn seeds_are_counted_for_each_mark_of_the_source_and_each_pair() {
         let mut coverage = Coverage::of_source().unwrap();
-        coverage.add("features: tiers acls\n       3 kills\n      12 mark repair.discards\n");
-        coverage.add("features: tiers pauses\n       1 mark repair.discards\n");
+        coverage.add(
+            "features: tiers acls corruption\nreached: tiers acls\n       3 kills\n      12 mark repair.discards\n",
+        );
+        coverage.add("reached: tiers pauses\n       1 mark repair.discards\n");
         assert_eq!(coverage.marks["repair.discards"], 2);
         assert!(coverage.unreached_marks().any(|mark| mark == "repair.finds-hole"));
         assert_eq!(coverage.pairs_as_tsv(), "acls\tpauses\t0\nacls\ttiers\t1\npauses\ttiers\t1\n");

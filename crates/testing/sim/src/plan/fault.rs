@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use super::is_default;
+use super::{Feature, is_default};
 
 /// The mark that a host reaches just before its node starts again.
 pub(crate) const RESTART: &str = "restart";
@@ -215,6 +215,34 @@ impl FaultKind {
     pub(crate) fn may_be_skipped(&self) -> bool {
         use FaultKind::*;
         self.corrupts_replicas() || matches!(self, LoseDisk | LoseLogEnds | CorruptMetadata | Restore | ReplaceReplicas)
+    }
+
+    /// The feature that it exercises; `None` if it only prepares or accompanies other faults.
+    pub(crate) fn feature(&self) -> Option<Feature> {
+        use FaultKind::*;
+        Some(match self {
+            Disconnect => Feature::Disconnects,
+            BlockListener => Feature::BlockedListeners,
+            StallDisk { .. } => Feature::StalledDisks,
+            SetClock { .. } => Feature::Clocks,
+            FillDisk { .. } | ExceedQuota { .. } => Feature::FullDisks,
+            FailDir => Feature::FailedDirs,
+            ExhaustFiles { .. } => Feature::OpenFiles,
+            LoseDisk | ReplaceDisk => Feature::LostDisks,
+            LoseLogEnds => Feature::LostEnds,
+            RollingRestart => Feature::RollingRestarts,
+            RemoveVoter => Feature::VoterChanges,
+            Store { .. } => Feature::StoreFaults,
+            Corrupt { .. } => Feature::Corruption,
+            DestroyBatch { .. } => Feature::LostBatches,
+            CorruptMetadata | DeleteMetadataSegment | CorruptOtherVoters => Feature::CorruptMetadata,
+            Restore | ReplaceReplicas => Feature::Restores,
+            Pause => Feature::Pauses,
+            Isolate { .. } => Feature::NetworkPartitions,
+            Crash { how: Death::PowerCut, .. } => Feature::PowerCuts,
+            Crash { .. } => Feature::Crashes,
+            StopInTurn | BackUp | BackUpReplica { .. } | Destroy | CutMirror => return None,
+        })
     }
 
     pub(super) fn corrupts_replicas(&self) -> bool {

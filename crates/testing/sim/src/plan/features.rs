@@ -113,7 +113,9 @@ impl Feature {
         }
     }
 
-    fn fits(self, hosts: u8) -> bool {
+    /// Whether a cluster of this size can have it.
+    #[must_use]
+    pub fn fits(self, hosts: u8) -> bool {
         match self {
             Racks => hosts == 5,
             Reassignments => hosts >= 4,
