@@ -1,9 +1,10 @@
 //! Measures how well generated plans find bugs. The regression plans would not notice if that got worse.
 
 use std::fs;
+use std::ops::Range;
 use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::draw;
 use super::simulator::{Options, Simulator};
@@ -15,13 +16,24 @@ pub(super) fn report(options: &Options) -> Result<()> {
     let (first, limit) = (options.from.unwrap_or_else(draw), options.seeds.unwrap_or_default());
     println!("seeds from {first}\n{:>8} {:>8}  bug switch", "seeds", "seconds");
     for bug in switches()? {
-        let (begin, seeds) = (Instant::now(), format!("--seeds={first}..{}", first + limit));
-        let output = sim.command().arg(seeds).args(["--bug", &bug]).output().context("starting the simulator")?;
-        let needed = failed_seed(&String::from_utf8_lossy(&output.stdout));
-        let needed = needed.map_or_else(|| format!("> {limit}"), |seed| (seed - first + 1).to_string());
+        let begin = Instant::now();
+        let needed = seeds_to_detect(&sim, &bug, first..first + limit)?;
+        let needed = needed.map_or_else(|| format!("> {limit}"), |seeds| seeds.to_string());
         println!("{needed:>8} {:>8.1}  {bug}", begin.elapsed().as_secs_f64());
     }
     Ok(())
+}
+
+fn seeds_to_detect(sim: &Simulator, bug: &str, seeds: Range<u64>) -> Result<Option<u64>> {
+    for (count, seed) in (1..).zip(seeds) {
+        let output = sim.command(seed).args(["--bug", bug]).output().context("starting the simulator")?;
+        // The exit status cannot tell, because it is also 1 if a seed passes without reaching the switch.
+        if !has_passed(&String::from_utf8_lossy(&output.stdout)) {
+            ensure!(sim.command(seed).output()?.status.success(), "seed {seed} also fails without {bug}");
+            return Ok(Some(count));
+        }
+    }
+    Ok(None)
 }
 
 fn switches() -> Result<Vec<String>> {
@@ -36,8 +48,8 @@ fn switches() -> Result<Vec<String>> {
     Ok(switches)
 }
 
-fn failed_seed(output: &str) -> Option<u64> {
-    output.lines().find_map(|line| line.strip_prefix("seed ")?.split_once(" fails ")?.0.parse().ok())
+fn has_passed(output: &str) -> bool {
+    output.lines().any(|line| line.starts_with("1 passed, 0 failed"))
 }
 
 #[cfg(test)]
@@ -47,7 +59,8 @@ mod tests {
     #[test]
     fn the_switches_and_the_detecting_seed_are_found() {
         assert!(switches().unwrap().contains(&"repair-ignores-epochs".to_owned()));
-        assert_eq!(failed_seed("100 seeds\nseed 107 fails Reads: a seed 5 fails \n"), Some(107));
-        assert_eq!(failed_seed("100 seeds\n100 passed, 0 failed\n"), None);
+        assert!(has_passed("features: tiers\n1 passed, 0 failed; digest 0\n"));
+        assert!(!has_passed("seed 7 fails Reads: no\n0 passed, 1 failed; digest 0\n"));
+        assert!(!has_passed("features: tiers\n"), "it has aborted");
     }
 }

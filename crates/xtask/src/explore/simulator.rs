@@ -33,11 +33,14 @@ pub(super) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) seeds: Option<u64>,
     /// Features that every plan has, separated by commas; `sim --help` lists them
-    #[arg(long, alias = "modes", value_name = "FEATURES")]
+    #[arg(long, value_name = "FEATURES")]
     with: Option<String>,
     /// Features that no plan has
     #[arg(long, value_name = "FEATURES")]
     without: Option<String>,
+    /// Options of `sim` that take turns, separated by commas, such as "hosts 3,tiers,lossy"
+    #[arg(long, value_delimiter = ',', value_name = "TEXT", allow_hyphen_values = true)]
+    modes: Vec<String>,
     /// The simulator's first seed [default: a random one]
     #[arg(long, value_name = "SEED")]
     pub(super) from: Option<u64>,
@@ -52,7 +55,8 @@ pub(super) struct Options {
 /// The simulator with its constraints.
 pub(super) struct Simulator {
     binary: PathBuf,
-    constraints: Vec<String>,
+    /// The sets of options that the seeds take in turn. At least one.
+    constraints: Vec<Vec<String>>,
     /// Where the shrunk plans go.
     results: PathBuf,
 }
@@ -102,7 +106,9 @@ pub(super) fn run(options: &Options, time: Option<Duration>, failures: &mut Fail
     fs::write(&pairs, coverage.pairs_as_tsv())?;
     println!("{coverage}; see {}", pairs.display());
     progress(seeds, failed);
-    for mark in coverage.unreached_marks().filter(|_| seeds >= SEEDS_FOR_ALL_MARKS && sim.constraints.is_empty()) {
+    for mark in
+        coverage.unreached_marks().filter(|_| seeds >= SEEDS_FOR_ALL_MARKS && sim.constraints.concat().is_empty())
+    {
         let command = format!("cargo xtask explore --seeds {seeds} --from {first}");
         failures.add(Failure { group: "unreached marks".to_owned(), what: format!("no seed reaches {mark}"), command });
     }
@@ -116,19 +122,30 @@ impl Simulator {
             None => build_release("milena-sim", "sim")?,
         };
         let constraints = [("with", &options.with), ("without", &options.without)].into_iter();
-        let constraints: Vec<_> =
+        let common: Vec<_> =
             constraints.filter_map(|(flag, list)| Some(format!("--{flag}={}", list.as_ref()?))).collect();
-        // Otherwise, every seed would fail for a misspelled feature.
-        let trial = niced(&binary).args(&constraints).args(["--seed=0", "--print"]).output()?;
-        ensure!(trial.status.success(), "{}", String::from_utf8_lossy(&trial.stderr).trim());
+        let modes = options.modes.iter().map(|mode| [common.clone(), options_of(mode)].concat());
+        let constraints = if options.modes.is_empty() { vec![common.clone()] } else { modes.collect() };
+        for options in &constraints {
+            // Otherwise, every seed would fail for a misspelled feature.
+            let trial = niced(&binary).args(options).args(["--seed=0", "--print"]).output()?;
+            ensure!(trial.status.success(), "{}", String::from_utf8_lossy(&trial.stderr).trim());
+        }
         let results = target_directory()?.join("explore");
         fs::create_dir_all(&results)?;
         Ok(Self { binary, constraints, results })
     }
 
-    pub(super) fn command(&self) -> Command {
-        let mut sim = niced(&self.binary);
-        sim.args(&self.constraints);
+    fn options(&self, seed: u64) -> Vec<String> {
+        let constraints = &self.constraints[(seed % self.constraints.len() as u64) as usize];
+        constraints.iter().cloned().chain([format!("--seed={seed}")]).collect()
+    }
+
+    /// The command that runs a seed, with a limit on its CPU time.
+    pub(super) fn command(&self, seed: u64) -> Command {
+        let mut sim = niced("sh");
+        sim.args(["-c", &format!("ulimit -t {SEED_CPU_SECONDS_MAX}; exec \"$@\""), "sh"]).arg(&self.binary);
+        sim.args(self.options(seed));
         sim
     }
 
@@ -137,10 +154,7 @@ impl Simulator {
     }
 
     fn run(&self, seed: u64) -> Result<Output> {
-        let mut sim = niced("sh");
-        sim.args(["-c", &format!("ulimit -t {SEED_CPU_SECONDS_MAX}; exec \"$@\""), "sh"]).arg(&self.binary);
-        sim.args(&self.constraints).arg(format!("--seed={seed}")).arg("--shrink").arg(self.plan_of(seed));
-        sim.output().context("starting the simulator")
+        self.command(seed).arg("--shrink").arg(self.plan_of(seed)).output().context("starting the simulator")
     }
 
     fn failure(&self, seed: u64, output: &Output) -> Failure {
@@ -149,11 +163,22 @@ impl Simulator {
         let what = what.map_or_else(|| format!("the simulator ended with {}", output.status), str::to_owned);
         let arguments = match group {
             Some(_) => format!("--plan {}", self.plan_of(seed).display()),
-            None => [&self.constraints[..], &[format!("--seed={seed}")]].concat().join(" "),
+            None => self.options(seed).join(" "),
         };
         let command = format!("cargo run --release -p milena-sim -- {arguments} --verbose");
         Failure { group: group.unwrap_or("plans that were not shrunk").to_owned(), what, command }
     }
+}
+
+/// The options of `sim` for a value of `--modes`, in which the dashes and the names before values are optional.
+fn options_of(mode: &str) -> Vec<String> {
+    let words = mode.split_whitespace().map(|word| word.trim_start_matches('-')).filter(|word| *word != "hosts");
+    let option = |word: &str| match word {
+        "lossy" => "--corruption=lossy".to_owned(),
+        _ if word.parse::<u8>().is_ok() => format!("--hosts={word}"),
+        _ => format!("--{word}"),
+    };
+    words.map(option).collect()
 }
 
 /// The check that a seed has failed, and the group of its shrunk plan.
@@ -164,7 +189,14 @@ fn verdict(output: &str, seed: u64) -> (Option<&str>, Option<&str>) {
 
 #[cfg(test)]
 mod tests {
-    use super::verdict;
+    use super::{options_of, verdict};
+
+    #[test]
+    fn a_mode_is_any_part_of_a_command_line() {
+        assert_eq!(options_of("--hosts 3 --corruption=lossy"), ["--hosts=3", "--corruption=lossy"]);
+        assert_eq!(options_of("3 lossy"), ["--hosts=3", "--corruption=lossy"]);
+        assert_eq!(options_of("no-power-cuts"), ["--no-power-cuts"]);
+    }
 
     #[test]
     fn the_verdict_is_found_among_the_other_lines() {
