@@ -56,12 +56,13 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: cargo xtask explore --minutes 120
-      # The job log has the failing seeds, but a fuzzer failure can only be reproduced from its input.
+      # The replay commands in the job log need the shrunk plans and the fuzzer's inputs.
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
-          name: fuzzer-findings
+          name: findings
           path: |
+            target/explore/*.toml
             target/fuzz/*.log
             target/fuzz/*-crash-*
             target/fuzz/*-oom-*
