@@ -7,7 +7,7 @@
 //! Source: Kafka `RequestContext`, `ApiVersionManager`.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::RefCell,
     net::{IpAddr, SocketAddr},
     ops::RangeInclusive,
     sync::{Arc, OnceLock},
@@ -36,11 +36,13 @@ use crate::{
 mod authorizer;
 mod log_limit;
 mod outdated_clients;
+mod shared_flag;
 
 pub use authorizer::{Authorizer, Permissions};
 pub use log_limit::LogLimit;
 pub use outdated_clients::OutdatedClients;
 pub use security::Principal;
+pub use shared_flag::SharedFlag;
 
 /// The client id of the schema registry in a node.
 pub const REGISTRY_CLIENT_ID: &str = "milena-registry";
@@ -80,7 +82,7 @@ pub struct Peer {
     /// Who it is for the metrics that it pushes.
     pub client_instance: RefCell<Option<ClientInstance>>,
     /// Whether its last Fetch was that of a follower.
-    pub is_follower: Cell<bool>,
+    pub is_follower: SharedFlag,
     /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
     pub fail_on_stalled_disk: bool,
 }
@@ -101,7 +103,7 @@ impl Peer {
             origin: Origin::default(),
             quota_state: RefCell::default(),
             client_instance: RefCell::default(),
-            is_follower: Cell::default(),
+            is_follower: SharedFlag::default(),
             fail_on_stalled_disk: false,
         }
     }

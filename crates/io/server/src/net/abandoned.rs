@@ -14,6 +14,7 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Monotonic};
+use server_common::SharedFlag;
 
 use super::Shared;
 
@@ -30,19 +31,17 @@ pub struct Waits(Mutex<SortedMap<u64, Arc<Wait>>>);
 #[derive(Debug)]
 pub(super) struct Wait {
     since: AtomicU64,
-    is_follower: AtomicBool,
+    is_follower: SharedFlag,
     is_abandoned: AtomicBool,
     stream: Weak<TcpStream>,
 }
 
 impl Wait {
-    pub(super) fn new(stream: Weak<TcpStream>) -> Arc<Self> {
-        let [is_follower, is_abandoned] = Default::default();
-        Arc::new(Self { since: AtomicU64::new(IDLE), is_follower, is_abandoned, stream })
+    pub(super) fn new(stream: Weak<TcpStream>, is_follower: SharedFlag) -> Arc<Self> {
+        Arc::new(Self { since: AtomicU64::new(IDLE), is_follower, is_abandoned: AtomicBool::new(false), stream })
     }
 
-    pub(super) fn note_request(&self, now: Monotonic, is_follower: bool) {
-        self.is_follower.store(is_follower, Ordering::Relaxed);
+    pub(super) fn note_request(&self, now: Monotonic) {
         if self.since.load(Ordering::Relaxed) == IDLE {
             self.since.store(now.0, Ordering::Relaxed);
         }
@@ -82,7 +81,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let (Shared { node, waits, .. }, now) = (&*shared, shared.clock.mono());
-        let is_follower = |wait: &Wait| wait.is_follower.load(Ordering::Relaxed);
+        let is_follower = |wait: &Wait| wait.is_follower.get();
         let before = node.impairments.abandons_followers_before(now);
         if let Some(connections @ 1..) = before.map(|before| waits.abandon(before, is_follower)) {
             node.replicas.dirs.note_hung_fetch();

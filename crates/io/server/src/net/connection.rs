@@ -184,7 +184,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         (connections.open, connections.opened) = (connections.open + 1, connections.opened + 1);
     }
     let requires_authentication = shared.node.clients.logins.requires_authentication(&peer.listener);
-    let wait = Wait::new(socket.downgrade());
+    let wait = Wait::new(socket.downgrade(), peer.is_follower.clone());
     if !peer.is_controller_listener {
         shared.waits.insert(admitted.handle.number, &wait);
     }
@@ -430,7 +430,7 @@ impl Connection {
                     }
                     self.peer.fail_on_stalled_disk = is_reserved && self.reservation.lane() == Some(Lane::Overflow);
                     consumed += FRAME_SIZE_LEN + frame.len();
-                    self.wait.note_request(now.mono, self.peer.is_follower.get());
+                    self.wait.note_request(now.mono);
                     let action = handle_request(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
                     record_handler_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
                     if let Some(metrics) = requests.as_ref().filter(|_| !matches!(action, ResponseAction::Close(_))) {

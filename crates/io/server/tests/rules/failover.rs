@@ -100,15 +100,11 @@ fn a_read_that_hangs_does_not_keep_a_follower_from_the_other_directory() {
     let from_start = [fetch_partition(0, 0)];
     let request = fetch_request(&[("healthy", &from_start), (TOPIC, &from_start)]);
     let request = FetchRequest { replica_id: BrokerId(3), ..request };
-    let mut follower = nodes.client();
-    follower.ask(12, &request);
 
     nodes.freezers[0].freeze("/second/");
-    assert!(follower.try_ask(12, &request).is_none(), "its connection is closed");
+    assert!(nodes.client().try_ask(12, &request).is_none(), "its connection is closed");
     assert_eventually("the next fetch skips the stalled directory", || {
-        let mut follower = nodes.client();
-        follower.ask(12, &FetchRequest { topics: Vec::new(), ..request.clone() });
-        follower.try_ask(12, &request).is_some_and(|response| {
+        nodes.client().try_ask(12, &request).is_some_and(|response| {
             let codes = response.responses.iter().map(|topic| topic.partitions[0].error_code);
             codes.eq([ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR])
         })

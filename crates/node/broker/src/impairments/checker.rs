@@ -46,10 +46,11 @@ impl Worker for ImpairmentChecker {
             let configs = node.metadata_cache.config_layers(&image);
             if configs.boolean(DETECTION_ENABLE) {
                 self.check_dirs(node);
-                if node.replicas.dirs.are_partly_stalled() {
-                    let wait_ms = u64::try_from(configs.int("replica.fetch.wait.max.ms")).unwrap_or(0);
-                    *node.impairments.follower_abandonment.lock() =
-                        Abandonment { until: now.mono.plus_ms(interval_ms), after_ms: wait_ms + interval_ms };
+                if node.replicas.dirs.may_block_followers() {
+                    let after_ms = u64::try_from(configs.int("replica.fetch.wait.max.ms")).unwrap_or(0) + interval_ms;
+                    // The last fetch that can hang begins just before the directory is skipped.
+                    let until = now.mono.plus_ms(interval_ms + after_ms + ABANDONMENT_MS);
+                    *node.impairments.follower_abandonment.lock() = Abandonment { until, after_ms };
                 }
                 self.peers.check(node, &image, interval_ms, now.mono);
                 self.workers.check(&node.impairments.shared_workers);

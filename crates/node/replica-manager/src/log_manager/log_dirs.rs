@@ -383,10 +383,10 @@ impl LogDirs {
         self.all().any(|dir| dir.is_stalled())
     }
 
-    /// Whether one of `log.dirs` seems stalled, while another one works.
+    /// Whether followers still read from one of `log.dirs` that seems stalled, and have a working one to lose.
     #[must_use]
-    pub fn are_partly_stalled(&self) -> bool {
-        self.online().any(|dir| dir.is_suspect()) && self.online().any(|dir| !dir.is_suspect())
+    pub fn may_block_followers(&self) -> bool {
+        self.online().any(|dir| dir.is_suspect() && !dir.blocks_reads()) && self.online().any(|dir| !dir.is_suspect())
     }
 
     /// Keeps followers away from the directories that seem stalled, until those pass a check.
