@@ -215,5 +215,8 @@ fn found(partition: &Partition) -> Vec<HangingTransaction> {
 fn is_open(replicas: &ReplicaManager, found: &HangingTransaction) -> bool {
     let topic = replicas.topics.by_name(&found.topic);
     let partition = topic.as_ref().and_then(|topic| topic.partition(found.partition));
-    partition.is_some_and(|partition| partition.is_open() && partition.open_transactions().contains(&found.open))
+    // Nothing can end a transaction on a stalled disk, and checking would wait for that disk.
+    let has_it =
+        |partition: &Partition| partition.is_in_stalled_dir() || partition.open_transactions().contains(&found.open);
+    partition.is_some_and(|partition| partition.is_open() && has_it(partition))
 }

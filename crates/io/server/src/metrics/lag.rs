@@ -134,13 +134,15 @@ fn add_ages(lags: &mut [Lag], ages: &Ages, now: Now) {
         let end = lag.partition.high_watermark();
         let found = known.get(&key).or_else(|| before.get(&key)).copied();
         let found = found.filter(|found| found.err().is_none_or(|none| none.high_watermark == end)).or_else(|| {
+            if lag.partition.is_in_stalled_dir() {
+                return None;
+            }
             reads += 1;
             let none = || NoRecord {
                 high_watermark: end,
                 only_markers: lag.partition.end_before_trailing_markers().is_some_and(|at| lag.next >= at),
             };
-            (reads <= READS_MAX && !lag.partition.is_in_stalled_dir())
-                .then(|| lag.partition.batch_timestamp_at(lag.next).ok_or_else(none))
+            (reads <= READS_MAX).then(|| lag.partition.batch_timestamp_at(lag.next).ok_or_else(none))
         });
         if let Some(found) = found {
             known.insert(key, found);
