@@ -32,11 +32,11 @@ pub(super) fn overridden(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let is_at_risk = by_config.keys().map(|config| weakens_durability(config)).max()?;
     let severity = if is_at_risk { Severity::AtRisk } else { Severity::Note };
 
-    // A node whose file matches the default reports nothing. Following some of the files would only shift the problem
-    // to the others, which is worthwhile only for the strictest durability.
-    let reporting = snapshot.statuses().0.values().filter(|status| status.overridden_configs.is_some()).count();
+    // A broker that is down or whose file matches the default reports nothing. Following the other files could only
+    // shift the problem, which is worthwhile only for the strictest durability.
+    let is_unanimous = |ids: &[BrokerId]| snapshot.broker_ids().all(|id| ids.contains(&id));
     let mut advised: Vec<_> =
-        by_config.iter().filter(|(config, ids)| weakens_durability(config) || ids.len() == reporting).collect();
+        by_config.iter().filter(|(config, ids)| weakens_durability(config) || is_unanimous(ids)).collect();
     advised.sort_by_key(|(config, _)| count(&config.static_value));
     let mut wanted = SortedMap::new();
     wanted.extend(advised.iter().map(|(config, _)| (config.name.clone(), config.static_value.clone())));

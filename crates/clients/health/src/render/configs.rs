@@ -25,7 +25,7 @@ pub(super) fn describe(OverriddenConfigs(all): &OverriddenConfigs) -> (Sentence,
 
 pub(super) fn advise(SetDefaults(wanted): &SetDefaults) -> Sentence {
     if wanted.is_empty() {
-        return say!["the files differ between the nodes: change or remove those lines"];
+        return say!["the other brokers may need the default, so change those lines to match it, or remove them"];
     }
     let changes =
         wanted.iter().map(|(name, value)| format!(" --set {}", escape::for_shell(&format!("{name}={value}"))));
