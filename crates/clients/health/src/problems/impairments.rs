@@ -81,7 +81,9 @@ impl ClusterSnapshot {
         }
     }
 
-    pub(crate) fn has_stalled_dir(&self, id: BrokerId) -> bool {
+    /// Whether a broker reports a log directory that is still stalled.
+    #[must_use]
+    pub fn has_stalled_dir(&self, id: BrokerId) -> bool {
         matches!(self.impairment(id), Some(Impairment { cause: ImpairmentCause::StalledDirs(_), is_recovering: false }))
     }
 

@@ -222,7 +222,12 @@ fn restore_replicas(
     outage: &Outage<'_>,
 ) -> (Unavailable, Vec<Remedy>) {
     let awaited = distinct(outage.offline().flat_map(|one| &one.health.awaited).copied());
-    if !awaited.is_empty() && outage.why != Why::DiskStalled {
+    let (stalled, awaited): (Vec<_>, Vec<_>) = awaited.into_iter().partition(|id| snapshot.has_stalled_dir(*id));
+    let fix_disks = |ids: Vec<BrokerId>| ids.into_iter().map(ImpairmentRemedy::FixDisk).map(Remedy::Impairment);
+    if awaited.is_empty() && !stalled.is_empty() {
+        return (Unavailable::Nobody, fix_disks(stalled).collect());
+    }
+    if !awaited.is_empty() {
         let is_only_replica = outage.offline().all(|one| one.health.replicas == 1);
         let reason = if is_only_replica { StartReason::OnlyReplica } else { StartReason::EligibleLeader };
         return (Unavailable::Brokers(awaited.clone()), causes.start(&awaited, reason));
@@ -234,10 +239,7 @@ fn restore_replicas(
     let remedy = match outage.why {
         Why::Down => return (Unavailable::Brokers(brokers.clone()), causes.start(&brokers, StartReason::Down)),
         Why::Unreachable => return (Unavailable::Brokers(brokers.clone()), causes.reconnect(&brokers)),
-        Why::DiskStalled => {
-            let remedies = brokers.into_iter().map(ImpairmentRemedy::FixDisk).map(Remedy::Impairment);
-            return (Unavailable::Nobody, remedies.collect());
-        }
+        Why::DiskStalled => return (Unavailable::Nobody, fix_disks(brokers).collect()),
         Why::DiskFailed => return (Unavailable::Nobody, disks::recover(snapshot, brokers)),
         Why::DiskFull | Why::DiskUnusable => ReplicationRemedy::InspectDisks(brokers),
         Why::LogOffline if outage.unhealthy.iter().all(|one| reopens_by_itself(snapshot, one)) => {

@@ -83,6 +83,7 @@ pub(super) fn table(snapshot: &ClusterSnapshot) -> Html {
     let rows = cluster.nodes.iter().map(|node| {
         let load = snapshot.load(node.id);
         let state = match brokers.state(node.id) {
+            _ if snapshot.has_stalled_dir(node.id) => state_of("risk", &format!("▲ {}", snapshot.state_of(node.id))),
             BrokerState::Up => state_of("well", &format!("● {}", snapshot.state_of(node.id))),
             BrokerState::Down => state_of("stopped", &format!("■ {}", snapshot.state_of(node.id))),
             BrokerState::Unreachable => state_of("risk", "? unreachable"),
