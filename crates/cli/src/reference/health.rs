@@ -48,7 +48,7 @@ Each node serves these on `milena.http.listener`. A passing check returns status
 
 | Endpoint | Command | Passes when | Use |
 |---|---|---|---|
-| `/health?live` | `milena health --live` | Startup has not failed, and the metadata log and at least one log directory work | Liveness probe |
+| `/health?live` | `milena health --live` | Startup has not failed, nor have the metadata log or all log directories. A stall does not count | Liveness probe |
 | `/health` | `milena health` | The node has joined its cluster and accepts clients | Container health check |
 | `/health?in-sync` | `milena health --in-sync` | The node is in contact with the quorum, is not impaired, and its replicas are in sync | Readiness probe |
 

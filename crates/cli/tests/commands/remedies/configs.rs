@@ -9,7 +9,7 @@ fn a_min_insync_replicas_that_the_controllers_default_overrides_is_reported() {
     site.add(1, BROKER, "min.insync.replicas=2");
     let problem = site.problem("config_overridden", "The default min.insync.replicas=1 overrides");
     assert_eq!(problem.json["severity"], "at_risk");
-    assert!(site.log(1).contains("milena config alter broker default --set min.insync.replicas=2"));
+    assert!(site.log(1).contains(r#"shows the fix ignored="min.insync.replicas""#));
 
     site.ok("cluster wait --ignore disk_full");
     assert!(!site.run("cluster wait --ignore disk_full --fail-on config_overridden --timeout 1", "").status.success());
