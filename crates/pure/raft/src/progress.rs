@@ -26,6 +26,8 @@ pub(crate) struct Progress {
     /// The same as wall-clock time, for people.
     pub(crate) fetched: Timestamp,
     /// When it last had everything that the leader had.
+    pub(crate) caught_up_at: Option<Monotonic>,
+    /// The same as wall-clock time. Decisions must not use it, because that clock can jump.
     pub(crate) caught_up: Timestamp,
     /// The end of the leader's log at its last fetch.
     leader_end: Offset,
@@ -38,6 +40,7 @@ impl Progress {
             end: Offset::ZERO,
             fetched_at: Monotonic::default(),
             fetched: Timestamp::NONE,
+            caught_up_at: None,
             caught_up: Timestamp::NONE,
             leader_end: Offset::NONE,
         }
@@ -46,13 +49,19 @@ impl Progress {
     /// The replica fetches from `end`, while the leader's log ends at `leader_end`.
     pub(crate) fn fetched(&mut self, end: Offset, leader_end: Offset, mono: Monotonic, wall: Timestamp) {
         if end >= leader_end {
-            self.caught_up = self.caught_up.max(wall);
+            (self.caught_up_at, self.caught_up) = (Some(mono), self.caught_up.max(wall));
         } else if self.leader_end > Offset::ZERO && end >= self.leader_end {
             // It now has everything that existed at its previous fetch.
-            self.caught_up = self.caught_up.max(self.fetched);
+            (self.caught_up_at, self.caught_up) = (Some(self.fetched_at), self.caught_up.max(self.fetched));
         }
         (self.end, self.leader_end, self.fetched_at) = (end, leader_end, mono);
         self.fetched = self.fetched.max(wall);
+    }
+
+    /// Whether it has fetched within `timeout_ms`, and lagged by less than that.
+    pub(crate) fn keeps_up(&self, now: Monotonic, timeout_ms: u64) -> bool {
+        now < self.fetched_at.plus_ms(timeout_ms)
+            && self.caught_up_at.is_some_and(|at| self.fetched_at < at.plus_ms(timeout_ms))
     }
 }
 
@@ -65,6 +74,20 @@ pub(crate) fn replicated(mut ends: Vec<Offset>) -> Option<Offset> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_jump_of_the_wall_clock_is_no_lag() {
+        let at = |ms| Monotonic::default().plus_ms(ms);
+        for jump_ms in [-3_600_000, 0, 3_600_000] {
+            for (end, keeps_up) in [(9, true), (4, false)] {
+                let mut progress = Progress::new();
+                progress.fetched(Offset(3), Offset(9), at(0), Timestamp(5_000_000));
+                progress.fetched(Offset(end), Offset(9), at(100), Timestamp(5_000_100 + jump_ms));
+                assert_eq!(progress.keeps_up(at(200), 2000), keeps_up, "{jump_ms} ms, offset {end}");
+                assert!(!progress.keeps_up(at(2100), 2000));
+            }
+        }
+    }
 
     #[test]
     fn what_a_majority_has_is_replicated() {

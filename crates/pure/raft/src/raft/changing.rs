@@ -24,7 +24,7 @@
 
 use protocol::{
     ErrorCode,
-    types::{BrokerId, Monotonic, Now, Offset, Timestamp},
+    types::{BrokerId, Monotonic, Now, Offset},
 };
 
 use super::{Effect, Raft};
@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// A replica that has not fetched for this long cannot become a voter.
-const CAUGHT_UP_WITHIN_MS: i64 = 3_600_000;
+const CAUGHT_UP_WITHIN_MS: u64 = 3_600_000;
 
 /// The first level of `kraft.version` at which the log contains the voters.
 const NAMED_BY_THE_LOG: i16 = 1;
@@ -207,12 +207,7 @@ impl Raft {
     /// Returns `voters` if a majority of them has fetched within the fetch timeout, and lags by less than that.
     fn with_majority(&self, now: Now, voters: VoterSet) -> Result<VoterSet, VoterChangeError> {
         let timeout_ms = self.config.timers.fetch_timeout_ms;
-        self.check_majority(&voters, |progress| {
-            let lag_ms = progress.fetched.0.abs_diff(progress.caught_up.0);
-            now.mono < progress.fetched_at.plus_ms(timeout_ms)
-                && progress.caught_up != Timestamp::NONE
-                && lag_ms < timeout_ms
-        })?;
+        self.check_majority(&voters, |progress| progress.keeps_up(now.mono, timeout_ms))?;
         Ok(voters)
     }
 
@@ -303,7 +298,7 @@ impl Raft {
                 Self::check_level(&voter, level)?;
                 let progress = leader.progress.get(&voter.key);
                 let has_caught_up = progress.is_some_and(|progress| {
-                    progress.caught_up > Timestamp::NONE && now.wall.0 - progress.fetched.0 < CAUGHT_UP_WITHIN_MS
+                    progress.caught_up_at.is_some() && now.mono < progress.fetched_at.plus_ms(CAUGHT_UP_WITHIN_MS)
                 });
                 if !has_caught_up {
                     return Err(VoterChangeError::NotYet("the node has not caught up with the metadata log"));
