@@ -204,7 +204,7 @@ impl<'a> Walk<'a> {
     pub(crate) fn look_at_contents_until(&mut self, end: u64) {
         // Small enough for the CPU's cache, and for the allocator to reuse.
         const CHUNK: u64 = 64 << 10;
-        self.chunk = (end.saturating_sub(self.position) + HEADER_SIZE as u64).min(CHUNK) as usize;
+        self.chunk = end.saturating_sub(self.position).saturating_add(HEADER_SIZE as u64).min(CHUNK) as usize;
     }
 
     /// The same with reads of at least `chunk` bytes.

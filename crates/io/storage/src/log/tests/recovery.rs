@@ -495,6 +495,20 @@ fn the_metadata_log_ends_where_a_power_cut_has_left_a_gap_before_a_new_segment()
 }
 
 #[test]
+fn no_single_wrong_byte_makes_a_recovery_from_the_start_panic() {
+    let size = sequenced(1, 0, 0, 1).len() * BATCHES_PER_SEGMENT;
+    for position in 0..size as u64 {
+        let disk = FaultDisk::new(1);
+        let mut node = filled(&disk, false);
+        for name in ["recovery-point-offset-checkpoint", "milena.recovery-points"] {
+            disk.unlink(&node.root.join(name)).unwrap();
+        }
+        write(&node, &node.path(&format!("{:020}.log", 0)), position, &[1]);
+        assert!(node.try_open(small()).is_ok(), "byte {position}");
+    }
+}
+
+#[test]
 fn a_missing_directory_is_forgotten_only_if_its_partition_is_not_assigned() {
     for is_assigned in [true, false] {
         let mut node = filled(&FaultDisk::new(1), false);
