@@ -4,7 +4,7 @@ use std::{io::IoSlice, path::Path, sync::Arc};
 
 use super::Shared;
 use crate::{
-    disk::{DiskError, FileRange, temporary_path, write_file},
+    disk::{DiskError, FileRange, temporary_path, wait_in_shortage, write_file},
     manifest,
 };
 
@@ -20,7 +20,11 @@ impl Shared {
         let _syncing = self.syncing_manifest.lock();
         let path = self.root.join(manifest::FILE_NAME);
         let synced = match self.replace_manifest(&path) {
-            Ok(true) => self.disk.sync_dir(&self.root),
+            Ok(true) => {
+                // Later lines go to the new file, so its name has to become durable.
+                let _waiting = wait_in_shortage();
+                self.disk.sync_dir(&self.root)
+            }
             Err(error) if error.is_full() || error.is_shortage() => {
                 _ = self.disk.unlink(&temporary_path(&path));
                 Ok(())

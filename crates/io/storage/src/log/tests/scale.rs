@@ -177,3 +177,19 @@ fn no_crash_or_full_disk_during_a_rewrite_of_the_manifest_loses_a_partition() {
         assert_eq!(durable(&disk), ["kept-0", "meanwhile-0", "new-0"]);
     }
 }
+
+#[test]
+fn no_shortage_of_descriptors_during_a_rewrite_of_the_manifest_fails_the_directory() {
+    for (after, left) in (0..4).flat_map(|after| [(after, 0), (after, 1)]) {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        node.start();
+        let dir = node.dir.take().unwrap();
+        let deleted = (0..20).map(|number| create(&dir, &format!("t{number}")).delete(Uuid::ONE).unwrap().unwrap());
+        let deleted = deleted.collect::<Vec<_>>().pop().unwrap();
+        let its_disk = disk.clone();
+        disk.before_open("manifest.tmp", move || its_disk.run_short(after, left));
+        deleted.remove().unwrap();
+        assert!(dir.offline().is_none(), "{left} descriptors are left after {after} calls");
+    }
+}
