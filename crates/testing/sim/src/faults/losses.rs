@@ -116,6 +116,9 @@ impl World {
         let what = if backup.is_some() { "disks replaced by an old copy" } else { "disks replaced by an empty one" };
         self.count(what);
         self.note(format_args!("host {host}: {what}"));
+        // For other topics, this is set only once the host leads. The leaders of these are not tracked.
+        let untracked = self.history.topics.iter_mut().filter(|topic| topic.skips_record_checks && backup.is_some());
+        untracked.flat_map(|topic| &mut topic.partitions).for_each(|log| log.may_forget_batches = true);
         self.history.topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|log| log.set_held(host, None));
         self.hosts[host].disk = match backup {
             Some(Backup { disk, held, .. }) => {
