@@ -439,9 +439,13 @@ impl Shared {
         if is_durable { self.record(Change::Durable(partition)) } else { Ok(()) }
     }
 
-    /// Appends a change to the manifest, without a sync.
+    /// Appends a change to the manifest, normally without a sync.
     pub(crate) fn record(&self, change: Change<'_>) -> Result<(), DiskError> {
         let mut books = self.books.lock();
+        // A full disk has kept a deletion out of the manifest. Until this line is synced, a power failure would give
+        // the new directory to the deleted topic.
+        let replaces_owner = matches!(change, Change::Made(partition, _)
+            if books.manifest.partitions.get(partition).is_some_and(|entry| !entry.topic_id.is_zero()));
         if let Some((file, size)) = &mut books.manifest_file {
             let line = change.to_line();
             let written = self.with_reserve(|| file.write_at(*size, &mut [IoSlice::new(line.as_bytes())]));
@@ -467,7 +471,8 @@ impl Shared {
             }
             Change::Durable(_) => false,
         };
-        Ok(())
+        drop(books);
+        if replaces_owner { self.sync_manifest().inspect_err(|error| _ = self.fail(error)) } else { Ok(()) }
     }
 
     /// Makes sure that a partition's former directory cannot come back under its old name, before another one gets that
@@ -480,7 +485,7 @@ impl Shared {
     }
 
     /// Makes the new names of all renamed partition directories survive a power cut, and removes these partitions from
-    /// the files of the checkpoints. A later partition with the same name must not inherit them.
+    /// the checkpoints and the manifest. A later partition with the same name must not inherit their entries.
     pub(crate) fn sync_vacated(&self) -> Result<(), DiskError> {
         // Until the sync returns, other threads that need one of the names have to sync too.
         let synced = self.books.lock().vacated.clone();
@@ -488,6 +493,9 @@ impl Shared {
             Checkpoint::ALL.into_iter().try_for_each(|kind| self.save(kind))?;
         }
         self.disk.sync_dir(&self.root)?;
+        if !synced.is_empty() {
+            self.sync_manifest().inspect_err(|error| _ = self.fail(error))?;
+        }
         self.books.lock().vacated.retain(|partition, number| synced.get(partition) != Some(number));
         Ok(())
     }
