@@ -11,14 +11,15 @@
 //! = orders 0 <crc>                     it is on disk, with records: it must exist from now on
 //! - list:0:orders 0 <crc>              it has no segment list, and its first segment has this offset
 //! - list:?70:orders 0 <crc>            a question mark shows that this offset is unverified
-//! - list:4711,5000,2:orders 0 <crc>    it has a segment list, with these `ListBounds` (and `stale`, if set)
+//! - list:4711,5000:orders 0 <crc>      it has a segment list, with these `ListBounds` (and `stale`, if set)
+//! - truncated:2:orders 0 <crc>         how often it was truncated
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
-//! Lines are appended while the node runs, without a sync. If a power cut removes a line, we are only less strict. So
-//! an invalid line and everything after it are ignored. The first line was synced; if that is invalid, the whole file
-//! is ignored. The file is rewritten when about half of its lines are obsolete.
+//! Lines are appended while the node runs, and most are not synced: if a power cut removes one, we are only less
+//! strict. So an invalid line and everything after it are ignored. A deletion is synced before its name is reused. If
+//! the first line is invalid, the whole file is ignored. It is rewritten when about half of its lines are obsolete.
 //!
 //! The manifest also shows whether another program has used the directory in the meantime. Each start of a node has an
 //! *incarnation* id, with which it registers in the metadata log. If the last registered id is the one in the manifest,
@@ -34,8 +35,8 @@
 //! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
 //! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
 //! partition, because those releases reject a manifest with other lines. They drop it when they write their own. The
-//! lines about lists and epochs have the same form, so they never outlive a rollback to a release that does not update
-//! them.
+//! lines about lists, truncations and epochs have the same form, so they never outlive a rollback to a release that
+//! does not update them.
 
 use protocol::{
     sorted::SortedMap,
@@ -52,6 +53,7 @@ pub const FILE_NAME: &str = "milena.manifest";
 
 const GENERATION_PREFIX: &str = "generation:";
 const LIST_BOUNDS_PREFIX: &str = "list:";
+const TRUNCATIONS_PREFIX: &str = "truncated:";
 const EPOCHS_PREFIX: &str = "epochs:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
@@ -77,15 +79,13 @@ pub struct ListBounds {
     pub is_unverified: bool,
     /// See [`Log::purged`](crate::Log::purged). An estimate would keep a repair from using the other replicas.
     pub purged: Offset,
-    /// How often the log was truncated. A list with a lower count is from a backup that may have truncated records.
-    pub truncations: u64,
     /// The start and end of the offsets whose transaction indexes have to be rebuilt, although they look intact.
     pub stale: Option<(Offset, Offset)>,
 }
 
 impl ListBounds {
     pub(crate) fn unlisted(first: Offset) -> Self {
-        Self { has_list: false, first, is_unverified: false, purged: Offset::ZERO, truncations: 0, stale: None }
+        Self { has_list: false, first, is_unverified: false, purged: Offset::ZERO, stale: None }
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -94,14 +94,13 @@ impl ListBounds {
         if let [first] = numbers[..] {
             return Some(Self { is_unverified, ..Self::unlisted(Offset(first)) });
         }
-        let [first, purged, truncations, ref stale @ ..] = numbers[..] else { return None };
+        let [first, purged, ref stale @ ..] = numbers[..] else { return None };
         Some(Self {
             has_list: true,
             first: Offset(first),
             is_unverified,
             purged: Offset(purged),
-            truncations: truncations.try_into().ok()?,
-            stale: stale.first_chunk().map(|&[start, end]| (Offset(start), Offset(end))),
+            stale: stale.last_chunk().map(|&[start, end]| (Offset(start), Offset(end))),
         })
     }
 
@@ -111,7 +110,7 @@ impl ListBounds {
             return first;
         }
         let stale = self.stale.map(|(start, end)| format!(",{start},{end}")).unwrap_or_default();
-        format!("{first},{},{}{stale}", self.purged, self.truncations)
+        format!("{first},{}{stale}", self.purged)
     }
 }
 
@@ -131,6 +130,9 @@ pub struct Manifest {
     pub partitions: SortedMap<TopicPartition, ManifestEntry>,
     /// For each log with a segment list, including future logs.
     pub list_bounds: SortedMap<TopicPartition, ListBounds>,
+    /// How often each log was truncated. A list with a lower count is from a backup that may have truncated records.
+    /// Unlike the bounds, the count is kept while the log has no list.
+    pub(crate) truncations: SortedMap<TopicPartition, u64>,
     /// For each log with synced records, including future logs.
     pub(crate) epochs: SortedMap<TopicPartition, EpochHistory>,
     /// Only in a file that was read: partitions whose directory was deleted, with the ids of their topics. The line may
@@ -162,6 +164,10 @@ pub(crate) fn list_bounds_line(partition: &TopicPartition, bounds: Option<ListBo
     with_checksum(&format!("- {LIST_BOUNDS_PREFIX}{bounds}:{} {}", partition.topic, partition.partition))
 }
 
+pub(crate) fn truncations_line(partition: &TopicPartition, count: u64) -> String {
+    with_checksum(&format!("- {TRUNCATIONS_PREFIX}{count}:{} {}", partition.topic, partition.partition))
+}
+
 /// The line that replaces a log's epochs from the offset `from` on.
 pub(crate) fn epochs_line(partition: &TopicPartition, history: &EpochHistory, from: Offset) -> String {
     with_checksum(&format!("- {EPOCHS_PREFIX}{}:{} {}", history.text_from(from), partition.topic, partition.partition))
@@ -172,6 +178,13 @@ impl Manifest {
         match bounds {
             Some(bounds) => self.list_bounds.insert(partition.clone(), bounds),
             None => self.list_bounds.remove(partition),
+        };
+    }
+
+    pub(crate) fn set_truncations(&mut self, partition: &TopicPartition, count: u64) {
+        match count {
+            0 => self.truncations.remove(partition),
+            _ => self.truncations.insert(partition.clone(), count),
         };
     }
 
@@ -188,6 +201,7 @@ impl Manifest {
             Change::Removed(partition) => {
                 self.partitions.remove(partition);
                 self.list_bounds.remove(partition);
+                self.truncations.remove(partition);
                 self.epochs.remove(partition);
             }
         }
@@ -226,6 +240,7 @@ impl Manifest {
             }
         }
         text.extend(self.list_bounds.iter().map(|(partition, bounds)| list_bounds_line(partition, Some(*bounds))));
+        text.extend(self.truncations.iter().map(|(partition, count)| truncations_line(partition, *count)));
         text.extend(self.epochs.iter().map(|(partition, history)| epochs_line(partition, history, Offset::ZERO)));
         text.into_bytes()
     }
@@ -256,6 +271,11 @@ impl Manifest {
                     let (bounds, topic) = rest.split_once(':')?;
                     let partition = TopicPartition::new(topic, partition.partition);
                     manifest.set_list_bounds(&partition, ListBounds::parse(bounds));
+                    continue;
+                }
+                ["-", name, _] if let Some(rest) = name.strip_prefix(TRUNCATIONS_PREFIX) => {
+                    let (count, topic) = rest.split_once(':')?;
+                    manifest.set_truncations(&TopicPartition::new(topic, partition.partition), count.parse().ok()?);
                     continue;
                 }
                 ["-", name, _] if let Some(rest) = name.strip_prefix(EPOCHS_PREFIX) => {

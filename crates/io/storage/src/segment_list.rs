@@ -87,7 +87,7 @@ pub(crate) struct Listed {
     pub(crate) skipped_hole: Offset,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
-    /// See [`ListBounds::truncations`].
+    /// See [`Manifest::truncations`](crate::manifest::Manifest::truncations).
     pub(crate) truncations: u64,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) epoch_trust: EpochTrust,
@@ -146,13 +146,7 @@ impl Listed {
     pub(crate) fn bounds(&self) -> Option<ListBounds> {
         let is_begun = self.sealed_to > Offset::ZERO || self.epochs.latest().is_some();
         let stale = self.stale.as_ref().map(|stale| (stale.start, stale.end));
-        is_begun.then_some(ListBounds {
-            has_list: true,
-            purged: self.purged,
-            truncations: self.truncations,
-            stale,
-            ..self.unlisted_bounds()
-        })
+        is_begun.then_some(ListBounds { has_list: true, purged: self.purged, stale, ..self.unlisted_bounds() })
     }
 
     /// What the manifest has to record while no list is saved.
@@ -468,6 +462,18 @@ impl SegmentList {
         self.state.lock().as_ref()?.listed.bounds()
     }
 
+    /// See [`Listed::truncations`].
+    pub(crate) fn truncations(&self) -> u64 {
+        self.state.lock().as_ref().map_or(0, |state| state.listed.truncations)
+    }
+
+    /// Continues the count of the log that this one replaces. The next update saves it.
+    pub(crate) fn inherit_truncations(&self, count: u64) {
+        if let Some(state) = self.state.lock().as_mut().filter(|state| state.listed.truncations < count) {
+            (state.listed.truncations, state.is_saved) = (count, false);
+        }
+    }
+
     /// See [`Listed::lost_batches`].
     pub(crate) fn lost_batches(&self, offsets: &OffsetRange) -> SortedSet<(Offset, u32)> {
         let within =
@@ -528,8 +534,7 @@ impl SegmentList {
         let mut state = self.state.lock();
         let Some(state) = state.as_mut() else { return Ok(()) };
         // Otherwise a list from before the reset, which a backup may bring back, would not look outdated.
-        let saved = shared.list_bounds(&state.partition).map_or(0, |bounds| bounds.truncations);
-        let truncations = state.listed.truncations.max(saved);
+        let truncations = state.listed.truncations;
         (state.listed, state.is_saved) = (Listed { truncations, ..Listed::default() }, false);
         state.remove(shared, dir, None)
     }
@@ -552,6 +557,7 @@ impl State {
                 pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())))?;
             }
             shared.set_list_bounds(&self.partition, self.listed.bounds())?;
+            shared.set_truncations(&self.partition, self.listed.truncations)?;
         }
         Ok(())
     }
@@ -585,7 +591,8 @@ impl State {
         shared.set_list_bounds(&self.partition, bounds)?;
         pass_missing(shared.disk.unlink(&path(dir, self.deferred.take())).and_then(|()| shared.disk.sync_dir(dir)))?;
         // The manifest may have needed the space that is free now.
-        shared.set_list_bounds(&self.partition, bounds)
+        shared.set_list_bounds(&self.partition, bounds)?;
+        shared.set_truncations(&self.partition, self.listed.truncations)
     }
 }
 

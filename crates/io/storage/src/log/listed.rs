@@ -26,7 +26,6 @@ use crate::{
     disk::{Open, pass_missing, read_file},
     epochs::{EpochTrust, LeaderEpochs},
     log_dir::is_metadata,
-    manifest::ListBounds,
     names::{Kind, START_PREFIX},
     scan::{
         Flaw,
@@ -74,7 +73,7 @@ impl Log {
         let found = if is_ignored { Found::Nothing } else { self.read_list(listing, input.expects_list, warnings)? };
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).unwrap_or_default();
         let purged = bounds.filter(|bounds| bounds.has_list).map_or(cleaned, |bounds| bounds.purged);
-        let truncations = bounds.map_or(0, |bounds| bounds.truncations);
+        let truncations = self.shared.truncations(&self.partition);
         let stale = bounds.and_then(|bounds| bounds.stale).map(|(start, end)| start..end);
         let unverified_start = bounds.filter(|bounds| bounds.is_unverified).map(|bounds| bounds.first);
         let listed = Listed { purged, truncations, unverified_start, stale: stale.clone(), ..Listed::default() };
@@ -377,9 +376,7 @@ impl Log {
         self.sync.list_changed |= !is_saved && (saved.is_some() || is_complete || self.segments.len() > 1);
         // The manifest must not get ahead of the list, which may be only in the page cache after a kill.
         if let Some(saved) = saved.filter(|saved| saved.unverified_start == listed.unverified_start) {
-            let truncations = self.shared.list_bounds(&self.partition).map_or(0, |known| known.truncations);
-            let bounds = saved.bounds().and(listed.bounds()).map(|bounds| ListBounds { truncations, ..bounds });
-            self.shared.set_list_bounds(&self.partition, bounds)?;
+            self.shared.set_list_bounds(&self.partition, saved.bounds().and(listed.bounds()))?;
         }
         self.list = Arc::new(SegmentList::new(self.partition.clone(), listed, is_saved, listing.deferred_list));
         if must_save { self.list.revoke(&self.shared, &self.dir, |_| {}) } else { Ok(()) }

@@ -160,7 +160,10 @@ impl Log {
             unverified_start: None,
             list: Arc::new(match is_metadata(&input.partition) {
                 true => SegmentList::closed(),
-                false => SegmentList::new(input.partition.clone(), Listed::default(), false, None),
+                false => {
+                    let listed = Listed { truncations: shared.truncations(&input.partition), ..Listed::default() };
+                    SegmentList::new(input.partition.clone(), listed, false, None)
+                }
             }),
             copied: Offset::ZERO,
             found: Offset::ZERO,

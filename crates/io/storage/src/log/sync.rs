@@ -360,6 +360,7 @@ pub struct StoppedLog {
     pub(crate) end: Offset,
     /// What the manifest has to record once the new segment list is on disk.
     pub(crate) list_bounds: Option<ListBounds>,
+    pub(crate) truncations: u64,
     /// As paths, because ten thousand logs have more files than a process may open.
     pub(crate) unsynced: Vec<PathBuf>,
     /// Files that get their final names once they are synced, because an old file is better than a torn one.
@@ -675,6 +676,7 @@ impl Log {
             },
             end: self.end,
             list_bounds: None,
+            truncations: 0,
             unsynced: Vec::new(),
             unnamed: Vec::new(),
             unsynced_dir: None,
@@ -729,7 +731,7 @@ impl Log {
         }
         if let Some(bytes) = self.list_at_shutdown() {
             put_unnamed(&mut stopped, dir.join(segment_list::FILE_NAME), &bytes)?;
-            stopped.list_bounds = self.list.bounds();
+            (stopped.list_bounds, stopped.truncations) = (self.list.bounds(), self.list.truncations());
         }
         stopped.unsynced_dir = Some(dir);
         Ok(stopped)

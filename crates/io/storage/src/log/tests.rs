@@ -127,8 +127,14 @@ fn run_earlier_release(node: &Node) {
     write_file(
         &*node.disk,
         &path,
-        &Manifest { generation: None, list_bounds: Default::default(), epochs: Default::default(), ..manifest }
-            .to_bytes(),
+        &Manifest {
+            generation: None,
+            list_bounds: Default::default(),
+            truncations: Default::default(),
+            epochs: Default::default(),
+            ..manifest
+        }
+        .to_bytes(),
     )
     .unwrap();
 }

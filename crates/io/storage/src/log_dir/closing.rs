@@ -71,7 +71,9 @@ impl LogDir {
             self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &log.partition, Some(log.end));
             self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.must_save_start.then_some(log.start));
             if log.list_bounds.is_some() {
-                self.shared.books.lock().manifest.set_list_bounds(&log.partition, log.list_bounds);
+                let manifest = &mut self.shared.books.lock().manifest;
+                manifest.set_list_bounds(&log.partition, log.list_bounds);
+                manifest.set_truncations(&log.partition, log.truncations);
             }
         }
         for kind in [Checkpoint::RecoveryPoint, Checkpoint::HighWatermark, Checkpoint::LogStart] {

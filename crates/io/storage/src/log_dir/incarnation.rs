@@ -169,6 +169,8 @@ impl LogDir {
         }
         next.list_bounds = found.list_bounds;
         next.list_bounds.retain(|partition, _| exists(partition));
+        next.truncations = found.truncations;
+        next.truncations.retain(|partition, _| exists(partition));
         next.epochs = found.epochs;
         next.epochs.retain(|partition, _| exists(partition));
         books.manifest = next;

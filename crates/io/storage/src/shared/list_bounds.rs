@@ -1,4 +1,4 @@
-//! Records the [`ListBounds`] of each log in the [manifest](crate::manifest).
+//! Records the [`ListBounds`] and the truncation count of each log in the [manifest](crate::manifest).
 //!
 //! Whatever deletes a partition's old segments tends to delete its [segment list](crate::segment_list) too. This record
 //! is outside the partition's directory, and shows that there was a list and where it began. It follows the list, so it
@@ -8,7 +8,7 @@ use std::io::IoSlice;
 
 use protocol::types::TopicPartition;
 
-use super::Shared;
+use super::{Books, Shared};
 use crate::{
     disk::DiskError,
     manifest::{self, ListBounds},
@@ -31,13 +31,9 @@ impl Shared {
     ) -> Result<(), DiskError> {
         let mut books = self.books.lock();
         let before = books.manifest.list_bounds.get(partition).copied();
-        let Some((file, size)) = books.manifest_file.as_mut().filter(|_| before != bounds) else { return Ok(()) };
-        let line = manifest::list_bounds_line(partition, bounds);
-        match self.with_reserve(|| file.write_at(*size, &mut [IoSlice::new(line.as_bytes())])) {
-            Err(error) if error.is_full() => return Ok(()),
-            written => written?,
+        if before == bounds || !self.try_append(&mut books, &manifest::list_bounds_line(partition, bounds))? {
+            return Ok(());
         }
-        *size += line.len() as u64;
         books.manifest.set_list_bounds(partition, bounds);
         books.obsolete += usize::from(before.is_some());
         // The first list adds nothing that a deletion depends on, unless it begins later.
@@ -47,5 +43,35 @@ impl Shared {
         }
         drop(books);
         self.sync_manifest().inspect_err(|error| _ = self.fail(error))
+    }
+
+    /// See [`Manifest::truncations`](manifest::Manifest::truncations).
+    pub(crate) fn truncations(&self, partition: &TopicPartition) -> u64 {
+        self.books.lock().manifest.truncations.get(partition).copied().unwrap_or(0)
+    }
+
+    /// Durably changes the count, unless the disk is full. No list with a lower count may be left on disk, or it would
+    /// look like a backup.
+    pub(crate) fn set_truncations(&self, partition: &TopicPartition, count: u64) -> Result<(), DiskError> {
+        let mut books = self.books.lock();
+        let before = books.manifest.truncations.get(partition).copied().unwrap_or(0);
+        if before == count || !self.try_append(&mut books, &manifest::truncations_line(partition, count))? {
+            return Ok(());
+        }
+        books.manifest.set_truncations(partition, count);
+        books.obsolete += usize::from(before > 0);
+        drop(books);
+        self.sync_manifest().inspect_err(|error| _ = self.fail(error))
+    }
+
+    /// Returns whether the manifest has the line.
+    fn try_append(&self, books: &mut Books, line: &str) -> Result<bool, DiskError> {
+        let Some((file, size)) = &mut books.manifest_file else { return Ok(false) };
+        match self.with_reserve(|| file.write_at(*size, &mut [IoSlice::new(line.as_bytes())])) {
+            Err(error) if error.is_full() => return Ok(false),
+            written => written?,
+        }
+        *size += line.len() as u64;
+        Ok(true)
     }
 }

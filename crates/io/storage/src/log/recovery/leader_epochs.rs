@@ -54,8 +54,8 @@ impl Log {
         first: Offset,
         input: &OpenInput,
     ) -> EpochConflict {
-        let (bounds, history) = (self.shared.list_bounds(&self.partition), self.shared.epoch_history(&self.partition));
-        let predates_truncation = list.zip(bounds).is_some_and(|(list, bounds)| list.truncations < bounds.truncations);
+        let history = self.shared.epoch_history(&self.partition);
+        let predates_truncation = list.is_some_and(|list| list.truncations < self.shared.truncations(&self.partition));
         let list = list.filter(|list| list.epochs.latest().is_some());
         // The list is saved before the manifest, so it is the better source unless it lacks something.
         let is_current = |list: &&Listed| match history.as_ref().and_then(|history| history.epochs.entries().last()) {

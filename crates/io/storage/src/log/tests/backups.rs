@@ -98,7 +98,7 @@ fn truncated_records_do_not_return_with_a_backup() {
 #[test]
 fn a_backup_from_before_the_log_was_emptied_is_not_joined_to_later_segments() {
     let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
-    for earlier_truncations in 0..3 {
+    for (earlier_truncations, restarts) in (0..3).flat_map(|count| [(count, false), (count, true)]) {
         let mut node = Node::new(&FaultDisk::new(1));
         let mut log = node.open(config);
         for _ in 0..earlier_truncations {
@@ -108,6 +108,9 @@ fn a_backup_from_before_the_log_was_emptied_is_not_joined_to_later_segments() {
         fetch(&mut log, &[3, 3, 3]);
         let backup = back_up(&node);
         log.truncate_fully(Offset::ZERO, NOW).unwrap();
+        if restarts {
+            log = open_accepting_loss(&mut node, config);
+        }
         fetch(&mut log, &[4; 9]);
         let current = content(&node, &mut log).batches;
         // The broker is killed before its next checkpoint, so only the truncation count can reveal the backup.
@@ -115,8 +118,37 @@ fn a_backup_from_before_the_log_was_emptied_is_not_joined_to_later_segments() {
 
         let mut log = open_accepting_loss(&mut node, config);
         let served = content(&node, &mut log).batches;
-        assert!(served.iter().all(|batch| current.contains(batch)), "after {earlier_truncations} truncations");
+        assert!(served.iter().all(|batch| current.contains(batch)), "{earlier_truncations} truncations, {restarts}");
     }
+}
+
+#[test]
+fn a_backup_from_before_a_move_and_a_truncation_is_not_joined_to_later_segments() {
+    let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
+    let mut source = Node::new(&FaultDisk::new(1));
+    let mut target = Node::on(source.disk.clone(), Path::new("/other"));
+    let mut log = source.open(config);
+    fetch(&mut log, &[3, 3]);
+    log.truncate_to(Offset(1)).unwrap();
+    fetch(&mut log, &[3, 3, 3]);
+    let backup = source.files().iter().map(|name| (target.path(name), source.file(name))).collect();
+
+    log.begin_move();
+    let mut future = target.start().future_log(&partition(), TOPIC_ID, &config, Uuid::ONE, NOW).unwrap();
+    while !log.prepare_switch(&mut future, NOW).unwrap() {
+        let step = log.copy_step(&mut future, 1).unwrap();
+        future.apply(step, NOW).unwrap();
+    }
+    future.settle().unwrap();
+    log.switch(future, NOW).unwrap().run();
+    log.switched().unwrap();
+    log.truncate_fully(Offset::ZERO, NOW).unwrap();
+    fetch(&mut log, &[4; 9]);
+    let current = content(&target, &mut log).batches;
+    restore(&target, &backup);
+
+    let mut log = open_accepting_loss(&mut target, config);
+    assert!(content(&target, &mut log).batches.iter().all(|batch| current.contains(batch)));
 }
 
 #[test]
