@@ -26,6 +26,23 @@ use server_common::{DelayedResponse, ResponseAction, ResponseFrame};
 /// client that does not read could fill the memory with small requests.
 const READY_BYTES_MAX: usize = 1 << 20;
 
+/// Whether the driver has to drop a request, instead of starting it, because its connection `is_closed`. `frame` comes
+/// without its size.
+///
+/// Before version 5, EndTxn and TxnOffsetCommit do not identify their transaction. The client retries on a new
+/// connection and continues, so the original could end the *next* transaction (KAFKA-17754), or set its offsets back.
+#[must_use]
+pub fn has_expired(frame: &[u8], is_closed: impl FnOnce() -> bool) -> bool {
+    let &[key, version, ..] = frame.as_chunks().0 else { return false };
+    let has_expired = matches!(ApiKey(i16::from_be_bytes(key)), ApiKey::END_TXN | ApiKey::TXN_OFFSET_COMMIT)
+        && i16::from_be_bytes(version) < 5
+        && is_closed();
+    if has_expired {
+        protocol::mark!("transaction.drops-late-request");
+    }
+    has_expired
+}
+
 enum Slot {
     Ready(ResponseFrame),
     Waiting(Box<dyn DelayedResponse>),

@@ -17,7 +17,7 @@ use std::{
 use broker::{
     dispatch::{dispatch, throttled_until},
     node::Node,
-    pipeline::Pipeline,
+    pipeline::{Pipeline, has_expired},
 };
 use protocol::{
     api::FRAME_SIZE_LEN,
@@ -180,6 +180,10 @@ impl Connection {
             }
             let next = self.inbox.pop_front_if(|frame| self.pipeline.may_start(&frame[FRAME_SIZE_LEN..]));
             let Some(frame) = next else { break };
+            if has_expired(&frame[FRAME_SIZE_LEN..], || !self.is_open) {
+                self.inbox.clear();
+                break;
+            }
             self.pipeline.push(dispatch(node, &self.peer, &frame[FRAME_SIZE_LEN..], now));
             self.pipeline.mute(self.peer.take_muted_until());
             // Poll a pending response at least once, so that it has a waker.

@@ -4,7 +4,8 @@
 //! allows, and sends the responses that are ready. Two more rules shape it:
 //!
 //! - A half-close does not cancel anything: the client still gets all responses before the connection ends. But a
-//!   client that closes while a quota mutes it for long has given up, unless it writes with acks=0.
+//!   client that closes while a quota mutes it for long has given up, unless it writes with acks=0. Some
+//!   transactional requests also [expire](has_expired).
 //! - The task stops reading while the client does not take its responses, or has sent more requests than may run at
 //!   once. It also waits for memory, if the [request budget](super::request_budget) is exhausted.
 //!
@@ -49,7 +50,7 @@ use broker::{
         CUT_OFF_REASON, UNSUPPORTED_VERSION_REASON, expects_no_response, handle_request, record_handler_time,
         throttled_until,
     },
-    pipeline::Pipeline,
+    pipeline::{Pipeline, has_expired},
 };
 use server_common::{Peer, ResponseAction};
 
@@ -79,6 +80,8 @@ const THROTTLE_MS_MAX: u64 = 60_000;
 const STALLED_REQUEST_REASON: &str = "a request stalled while other connections were waiting for its memory";
 
 const ABANDONED_REASON: &str = "a request was waiting for a stalled disk";
+
+const EXPIRED_REASON: &str = "the client disconnected before its transactional request started";
 
 const TLS_ON_PLAINTEXT_REASON: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
@@ -397,6 +400,10 @@ impl Connection {
         Ok(self.input_closed || !self.wants_input() && self.socket.poll_closed(cx)?)
     }
 
+    fn is_closed(&self) -> bool {
+        self.input_closed || self.socket.is_closed().unwrap_or(true)
+    }
+
     /// Whether the next request is complete and may be started now.
     fn can_start_next(&self) -> bool {
         let next = next_frame(self.buffer.bytes(), self.max_frame_size());
@@ -417,6 +424,9 @@ impl Connection {
                 NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TLS_ON_PLAINTEXT_REASON),
                 NextFrame::Refused { .. } => self.pipeline.close("invalid request size"),
                 NextFrame::Whole(_) if self.wait.is_abandoned() => self.pipeline.close(ABANDONED_REASON),
+                NextFrame::Whole(frame) if has_expired(frame, || self.is_closed()) => {
+                    self.pipeline.close(EXPIRED_REASON)
+                }
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     let Shared { node, clock, request_metrics: requests, .. } = &*self.shared;
                     let now = clock.now();

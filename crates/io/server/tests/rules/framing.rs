@@ -2,11 +2,12 @@
 
 use protocol::{
     api,
-    messages::{fetch::FetchRequest, metadata::MetadataRequest},
+    messages::{end_txn::EndTxnRequest, fetch::FetchRequest, metadata::MetadataRequest},
 };
 
 use crate::{
-    requests::{fetch_partition, fetch_request, software},
+    batches::batch,
+    requests::{fetch_partition, fetch_request, produce_request, software},
     server::{TestServer, make_topic},
 };
 
@@ -54,6 +55,25 @@ fn a_half_closed_client_is_still_answered() {
     client.half_close();
     assert_eq!(sent.map(|_| client.next_answered()), sent);
     client.assert_closed("everything is answered");
+}
+
+#[test]
+fn an_end_txn_that_could_end_the_next_transaction_is_dropped_after_a_disconnect() {
+    let server = TestServer::with(&[]);
+    let mut producer = server.connect();
+    make_topic(&mut producer);
+    for (offset, version, disconnects, runs) in [(0, 4, true, false), (1, 4, false, true), (2, 5, true, true)] {
+        let mut client = server.connect();
+        let fetch = fetch_request(&[("t", &[fetch_partition(0, offset)])]);
+        let waiting = client.request(12, &FetchRequest { min_bytes: 1, max_wait_ms: 3_600_000, ..fetch });
+        client.request(version, &EndTxnRequest { transactional_id: "billing".into(), ..Default::default() });
+        if disconnects {
+            client.half_close();
+        }
+        producer.ask(9, &produce_request(1, &[("t", 0, batch(&["a"]))]));
+        assert_eq!(client.next_answered(), waiting);
+        assert_eq!(client.receive().is_some(), runs, "version {version}, disconnects: {disconnects}");
+    }
 }
 
 #[test]

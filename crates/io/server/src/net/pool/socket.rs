@@ -188,13 +188,21 @@ impl Socket {
         self.wake_at(EventFlags::IN, cx)
     }
 
-    /// Whether the other side has closed, also behind bytes that are not read yet. If not, this wakes the task then.
+    /// Whether the other side has closed, also behind bytes that are not read yet.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn is_closed(&self) -> io::Result<bool> {
+        let mut watched = [PollFd::new(self, PollFlags::RDHUP)];
+        Ok(retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0)
+    }
+
+    /// Like [`is_closed`](Self::is_closed). If the other side closes later, that wakes the task.
     ///
     /// # Errors
     /// The same.
     pub fn poll_closed(&self, cx: &Context<'_>) -> io::Result<bool> {
-        let mut watched = [PollFd::new(self, PollFlags::RDHUP)];
-        let is_closed = retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0;
+        let is_closed = self.is_closed()?;
         if !is_closed {
             self.wake_at(EventFlags::RDHUP, cx)?;
         }
