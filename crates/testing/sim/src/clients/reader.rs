@@ -304,6 +304,8 @@ impl Place {
                 return true;
             }
             code if cx.history.may_refuse(code) => return false,
+            // This is how Fetch reports a storage error up to version 5.
+            ErrorCode::NOT_LEADER_OR_FOLLOWER if cx.history.may_refuse(ErrorCode::KAFKA_STORAGE_ERROR) => return false,
             other => {
                 let position = self.position;
                 cx.history.violated(format!("{reader}: {name}-{partition} at {position}: {other:?}"));
