@@ -28,6 +28,7 @@ use protocol::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{History, TopicFact, value_bytes, value_id},
+    random::chance,
 };
 
 /// The resource type for topics.
@@ -101,7 +102,8 @@ impl Admin {
     }
 
     fn choose(&mut self, cx: &mut Cx<'_>) -> Action {
-        let name = (*cx.rng.choice(NAMES.iter()).expect("there are some")).to_owned();
+        // Mostly the same name, or a short run would hardly ever write to a topic that it has created again.
+        let name = NAMES[if chance(cx.rng, 70) { 0 } else { cx.rng.usize(..NAMES.len()) }].to_owned();
         let stable = self.stable[cx.rng.usize(..self.stable.len())];
         match cx.rng.u8(..14) {
             0..=5 => match cx.history.facts.topics[&name] {
