@@ -36,6 +36,9 @@ const MIRRORS: [&str; 2] = ["back", "dr"];
 const POLL_NS: u64 = 600 * MS;
 const PACE_NS: u64 = 4 * SECOND;
 
+/// A throttled mirror is left alone for so long at first. Otherwise it would hardly ever copy offsets while it lags.
+const LAGGING_NS: u64 = 14 * SECOND;
+
 /// `--timeout` of a planned stop, while there are faults.
 const STOP_TIMEOUT_NS: u64 = 25 * SECOND;
 
@@ -116,6 +119,10 @@ impl Operator {
 
     fn choose(&mut self, regions: &mut Regions) -> Result<(), String> {
         regions.clusters.iter_mut().for_each(|cluster| cluster.is_halted = false);
+        let is_lagging = regions.scenario.max_bytes_per_second.is_some() && regions.time_ns < LAGGING_NS;
+        if is_lagging && !regions.is_ending && !needs_config(regions, B) {
+            return Ok(());
+        }
         let first = regions.rng.usize(..2);
         if regions.consumer_side.is_none_or(|side| !regions.clusters[side].is_writable()) || regions.rng.u8(..8) == 0 {
             let writable = [first, other(first)].into_iter().find(|side| regions.clusters[*side].is_writable());
