@@ -97,6 +97,9 @@ impl Topics {
         lock_timeout: LockTimeout,
     ) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.find_without_opening(topic, partition)?;
+        // Otherwise a follower's full fetch would wait a second for each partition of a hung directory.
+        let is_hopeless = lock_timeout == LockTimeout::Long && partition.is_in_stalled_dir();
+        let lock_timeout = if is_hopeless { LockTimeout::Short } else { lock_timeout };
         // The error makes a client refresh its metadata, and so find the new leader.
         let is_available = match partition.has_failed_over() {
             true => partition.is_open() && !partition.is_stalled(LockTimeout::Short),
