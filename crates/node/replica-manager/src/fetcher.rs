@@ -6,16 +6,12 @@
 //!                                                └──▶ partition: append or truncate ──▶ sync queue ──▶ the next Fetch
 //! ```
 //!
-//! A [`Link`] is one connection to a leader, with one fetch session and one request at a time. Some partitions have
-//! links of their own, because other partitions should not wait for them:
-//! - those whose records have to survive a power cut: their followers sync before they fetch more;
-//! - those that a reassignment copies to this node: producers do not wait for them, and they take large responses and
-//!   many new files;
-//! - those that get [megabytes in a second](traffic): their writes are large, and wait when the disk is behind.
+//! A [`Link`] is one connection to a leader, with one fetch session and one request at a time. Partitions that should
+//! not wait for each other are [routed](routing) to different links.
 //!
-//! Any worker may take any link that has something to do. The [schedule] limits how many workers the last two kinds
-//! occupy, so that one is always left for the others. No worker waits for a link that another one has. If one is stuck
-//! in a partition, the others are [rescued](rescue).
+//! Any worker may take any link that has something to do. The [schedule] limits how many workers a log directory or
+//! large writes occupy, so that one is always left for the others. No worker waits for a link that another one has. If
+//! one is stuck in a partition, the others are [rescued](rescue).
 //!
 //! A driver whose thread may wait for a disk can [deliver](ReplicaFetcherManager::deliver) a response and
 //! [write](fetcher_step_once) it there. That saves two switches between threads for each fetch, and the records are
@@ -35,70 +31,28 @@ use protocol::{
 };
 use server_common::{NAP, Notify, Outbox, Step, metrics::Counter};
 
-use super::{
-    ReplicaManager,
-    partition::{Partition, follower::FetchSource},
-};
+use super::{ReplicaManager, partition::Partition};
 
 mod config;
 mod link;
 mod messages;
 mod pauses;
 mod rescue;
+mod routing;
 mod schedule;
 mod sizing;
 mod traffic;
 
 use link::{Link, PartitionChanges};
 use rescue::{Progress, Watched};
+use routing::{LinkId, Load};
 use schedule::Schedule;
 
 pub(crate) use config::FetcherConfig;
+pub use routing::FetchFanout;
 
 /// A partition by the id of its topic.
 type Key = (Uuid, i32);
-
-/// A connection to a leader: which broker, and which of the connections to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct LinkId {
-    leader: BrokerId,
-    index: usize,
-}
-
-impl LinkId {
-    /// How many kinds of links there are: with and without syncs, for each [`Load`].
-    const KINDS: usize = 6;
-
-    /// The link for a partition with this number. Partitions of one kind share up to `per_leader` links.
-    fn of(source: FetchSource, partition: i32, per_leader: usize) -> Self {
-        let share = partition as usize % per_leader.max(1);
-        let load = match source {
-            FetchSource { is_copied: true, .. } => Load::Copies,
-            FetchSource { is_busy: true, .. } => Load::Heavy,
-            _ => Load::Light,
-        };
-        let kind = usize::from(source.syncs) + 2 * load as usize;
-        Self { leader: source.leader, index: share * Self::KINDS + kind }
-    }
-
-    /// Whether its partitions sync records before they fetch more.
-    fn syncs(self) -> bool {
-        self.index & 1 > 0
-    }
-
-    fn load(self) -> Load {
-        [Load::Light, Load::Copies, Load::Heavy][self.index % Self::KINDS / 2]
-    }
-}
-
-/// What the partitions of a link take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Load {
-    Light,
-    /// A reassignment copies them.
-    Copies,
-    Heavy,
-}
 
 /// A link, and the partition changes for the worker that takes it next.
 #[derive(Debug)]
@@ -194,20 +148,16 @@ impl Wake for LinkWaker {
 
 impl ReplicaFetcherManager {
     /// Follows the current leader of a partition, or stops if this node leads it or cannot use its log. Call this
-    /// whenever the partition's leader, epoch, state or durability may have changed.
-    ///
-    /// # Arguments
-    /// - `per_leader`: how many connections there may be to each leader, for either kind of partition:
-    ///   `num.replica.fetchers`.
-    pub fn follow(&self, partition: &Arc<Partition>, per_leader: usize) {
-        self.link(&mut self.links.lock(), partition, Some(per_leader));
+    /// whenever the partition's leader, epoch, state, directory or durability may have changed.
+    pub fn follow(&self, partition: &Arc<Partition>, fanout: FetchFanout) {
+        self.link(&mut self.links.lock(), partition, Some(fanout));
     }
 
     /// The same if it is being followed. Any thread may call this, also after the replica was deleted.
-    pub fn refresh(&self, partition: &Arc<Partition>, per_leader: usize) {
+    pub fn refresh(&self, partition: &Arc<Partition>, fanout: FetchFanout) {
         let mut links = self.links.lock();
         if links.of.get(&partition.key()).is_some_and(|(_, known)| Arc::ptr_eq(known, partition)) {
-            self.link(&mut links, partition, Some(per_leader));
+            self.link(&mut links, partition, Some(fanout));
         }
     }
 
@@ -216,10 +166,10 @@ impl ReplicaFetcherManager {
         self.link(&mut self.links.lock(), partition, None);
     }
 
-    /// Puts a partition on the right link; without `per_leader`, on none.
-    fn link(&self, links: &mut Links, partition: &Arc<Partition>, per_leader: Option<usize>) {
+    /// Puts a partition on the right link; without `fanout`, on none.
+    fn link(&self, links: &mut Links, partition: &Arc<Partition>, fanout: Option<FetchFanout>) {
         let key = partition.key();
-        let wanted = per_leader.and_then(|count| Some(LinkId::of(partition.fetch_source()?, partition.index(), count)));
+        let wanted = fanout.and_then(|fanout| Some(LinkId::of(partition.fetch_source()?, partition.index(), fanout)));
         let known = match wanted {
             Some(id) => links.of.insert(key, (id, Arc::clone(partition))),
             None => links.of.remove(&key),
@@ -335,7 +285,8 @@ pub fn fetcher_workers(replicas: &ReplicaManager) -> usize {
         return 0;
     }
     let mut links = replicas.fetchers.links.lock();
-    schedule::workers(links.settings(replicas).writers) + links.stuck.len()
+    let settings = links.settings(replicas);
+    settings.fanout.lanes * schedule::workers_per_lane(settings.writers) + links.stuck.len()
 }
 
 /// Does the next step for one of the links.

@@ -43,7 +43,7 @@ mod topics;
 
 use deferred::Deferred;
 use fetcher::ReplicaFetcherManager;
-pub use fetcher::{fetcher_step, fetcher_step_once, fetcher_workers};
+pub use fetcher::{FetchFanout, fetcher_step, fetcher_step_once, fetcher_workers};
 use follower_wakeups::FollowerWakeups;
 use health_checks::HealthChecks;
 pub use health_checks::{DirectoryChecker, FollowerChecker, HEALTH_CHECK_INTERVAL_MS, LogChecker};

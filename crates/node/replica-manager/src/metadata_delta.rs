@@ -61,7 +61,7 @@ impl ReplicaManager {
         let image = self.metadata_cache.image();
         // First, so that new leaders use the new settings.
         self.reconfigure(&image, delta, now);
-        let per_leader = self.fetchers_per_leader(&image);
+        let fanout = self.fetch_fanout(&image);
         for (id, changed) in &delta.partitions_changed {
             let (Some(topic), Some(known)) = (image.topics.by_id(*id), self.topics.by_id(*id)) else { continue };
             for index in changed {
@@ -77,7 +77,7 @@ impl ReplicaManager {
                 let effects = here.apply_state(term);
                 here.with_assigned_state(|after| self.led.update(here, Some(&before), Some(after)));
                 self.apply_effects(here, effects);
-                self.fetchers.follow(here, per_leader);
+                self.fetchers.follow(here, fanout);
                 self.listener.on_changed(here);
             }
         }
@@ -152,7 +152,7 @@ impl ReplicaManager {
         // Copy the table only if its entries change.
         let mut held = None;
         let (mut gone, mut config) = (Vec::new(), None);
-        let per_leader = self.fetchers_per_leader(image);
+        let fanout = self.fetch_fanout(image);
         for index in changed {
             let Some(partition) = topic.partitions.get(&index) else { continue };
             let here = known.as_ref().and_then(|known| known.partition(index));
@@ -165,7 +165,7 @@ impl ReplicaManager {
                 && !here.is_stalled(LockTimeout::Short)
                 && here.open_again()
             {
-                self.fetchers.follow(here, per_leader);
+                self.fetchers.follow(here, fanout);
             }
             if here.is_some() == term.is_some() {
                 continue;
@@ -179,7 +179,7 @@ impl ReplicaManager {
                 let config = config.get_or_insert_with(|| self.partition_config(image, topic.id, &topic.name, now));
                 let partition = self.take_up(topic, index, term, config, is_new, now);
                 partition.with_assigned_state(|term| self.led.update(&partition, None, Some(term)));
-                self.fetchers.follow(&partition, per_leader);
+                self.fetchers.follow(&partition, fanout);
                 self.listener.on_changed(&partition);
                 partition
             });
@@ -348,10 +348,6 @@ impl ReplicaManager {
         Arc::new(PartitionConfig::new(topic, retention, grace_clock, producer_id_expiration_ms, lag_max, remote))
     }
 
-    pub fn fetchers_per_leader(&self, image: &Image) -> usize {
-        usize::try_from(self.metadata_cache.config_layers(image).int("num.replica.fetchers")).unwrap_or(1)
-    }
-
     /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect
     /// before that term, or a deposed leader could act on a state that its successor has not seen yet.
     fn next_epoch(&self, image: &Image, partition: &Partition) -> Option<PartitionState> {
@@ -374,7 +370,7 @@ impl ReplicaManager {
             let topics = changed.iter().filter(|resource| resource.kind == ResourceType::Topic);
             topics.filter_map(|resource| self.topics.by_name(&resource.name)).collect()
         };
-        let per_leader = self.fetchers_per_leader(image);
+        let fanout = self.fetch_fanout(image);
         for topic in topics {
             let config = self.partition_config(image, topic.id, &topic.name, now);
             for partition in topic.partitions() {
@@ -389,7 +385,7 @@ impl ReplicaManager {
                 }
                 self.apply_effects(partition, effects);
                 // The partition may now have to sync before it fetches more, or need another connection.
-                self.fetchers.follow(partition, per_leader);
+                self.fetchers.follow(partition, fanout);
                 self.listener.on_changed(partition);
             }
         }

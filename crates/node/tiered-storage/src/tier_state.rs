@@ -131,8 +131,8 @@ impl RemoteLogManager {
                 drop(tier_states);
                 self.abort(replicas, &partition, now);
                 self.show_copied(&partition);
-                let per_leader = replicas.fetchers_per_leader(&replicas.metadata_cache.image());
-                replicas.fetchers.follow(&partition, per_leader);
+                let fanout = replicas.fetch_fanout(&replicas.metadata_cache.image());
+                replicas.fetchers.follow(&partition, fanout);
             }
             // The fetcher of a follower asks again, and so does the inspector for a leader.
             Err(reason) => {

@@ -70,7 +70,7 @@ impl Node {
     pub(super) fn catch_up(&self, now: Now) -> Option<Monotonic> {
         for (partition, effects) in self.replicas.catch_up() {
             effects.into_iter().for_each(|effects| self.apply_effects(&partition, effects));
-            self.replicas.fetchers.refresh(&partition, self.replicas.fetchers_per_leader(&self.image()));
+            self.replicas.fetchers.refresh(&partition, self.replicas.fetch_fanout(&self.image()));
             if partition.dir().is_some() {
                 self.mirroring.fetchers.on_changed(&partition);
             }

@@ -143,6 +143,29 @@ fn reassignments_are_written_by_the_fetchers_of_all_leaders_at_once() {
     }
 }
 
+#[test]
+fn a_write_that_hangs_does_not_delay_the_other_log_directories() {
+    let mut cluster = cluster(2, &[("log.dirs", "/disk-0,/disk-1,/disk-2")]);
+    let replicas = vec![vec![1, 2]; 6];
+    create(&mut cluster, "t", &replicas);
+    produce(&mut cluster, "t", &replicas, -1);
+    cluster.pass(5);
+    cluster.blocked = Some((BrokerId(2), "fetcher"));
+    produce(&mut cluster, "t", &replicas, 1);
+    assert_eq!(concurrent_writes(&mut cluster), 3);
+}
+
+#[test]
+fn each_log_directory_of_a_leader_gets_its_own_link() {
+    let mut cluster = cluster(2, &[("log.dirs", "/disk-0,/disk-1")]);
+    // The leader's unreplicated partition shifts its placement, so that all four pairs of directories occur.
+    create(&mut cluster, "first", &[vec![1, 2], vec![1, 2]]);
+    create(&mut cluster, "unreplicated", &[vec![1]]);
+    create(&mut cluster, "third", &[vec![1, 2]]);
+    create(&mut cluster, "fourth", &[vec![1, 2]]);
+    cluster.until("the follower has four links", |cluster| cluster.node(1).replicas.fetchers.fetches().len() == 4);
+}
+
 /// Visited entries and allocated bytes.
 fn cost(work: impl FnOnce()) -> [usize; 2] {
     let mut visited = 0;

@@ -1,8 +1,10 @@
 //! The settings for fetching from leaders.
 
+use metadata::Image;
 use protocol::{backoff::ExponentialBackoff, types::Monotonic};
 use replication::follower::fetch_size::{FetchSize, Limit};
 
+use super::FetchFanout;
 use crate::ReplicaManager;
 
 /// The first pause after a disagreement about who leads. Each further pause is twice as long, up to
@@ -12,9 +14,8 @@ const FIRST_PAUSE_MS: u64 = 10;
 /// The broker's settings for fetching from leaders.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FetcherConfig {
-    /// How many links of each kind there may be to a leader: `num.replica.fetchers`.
-    pub per_leader: usize,
-    /// How many responses for reassignments may be written at once, and about as many for busy replicas.
+    pub fanout: FetchFanout,
+    /// How many responses for reassignments a lane may write at once, and about as many for busy replicas.
     pub writers: usize,
     /// The size of a link's first fetch: `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
     pub fetch_size: FetchSize,
@@ -30,6 +31,20 @@ pub(crate) struct FetcherConfig {
     timeout_ms: u64,
 }
 
+/// How many brokers this one may have to fetch from.
+fn leaders(image: &Image) -> usize {
+    image.cluster.brokers.len().saturating_sub(1).max(1)
+}
+
+impl ReplicaManager {
+    /// Looks up a config, so call it once for many partitions.
+    #[must_use]
+    pub fn fetch_fanout(&self, image: &Image) -> FetchFanout {
+        let fetchers = self.metadata_cache.config_layers(image).int("num.replica.fetchers").max(1);
+        FetchFanout::new(fetchers as usize, leaders(image), self.config.log_dirs.len())
+    }
+}
+
 impl FetcherConfig {
     /// The current settings.
     #[must_use]
@@ -39,12 +54,19 @@ impl FetcherConfig {
         let ms = |name: &str| u64::try_from(layers.int(name)).unwrap_or(0);
         let limit =
             |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };
-        let per_leader = replicas.fetchers_per_leader(&image).max(1);
-        let leaders = image.cluster.brokers.len().saturating_sub(1).max(1);
+        let fanout = replicas.fetch_fanout(&image);
+        let leaders_at_once = replicas.config.machine.follower_writers().div_ceil(fanout.lanes);
+        let (partition_limit, mut response_limit) =
+            (limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes"));
+        if !response_limit.is_fixed {
+            // More log directories must not multiply the memory that a lagging broker needs.
+            let share = response_limit.bytes / fanout.links_per_fetcher();
+            response_limit.bytes = share.max(partition_limit.bytes).min(response_limit.bytes);
+        }
         Self {
-            per_leader,
-            writers: per_leader * leaders.min(replicas.config.machine.follower_writers()),
-            fetch_size: FetchSize::new(limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes")),
+            fanout,
+            writers: fanout.fetchers * leaders(&image).min(leaders_at_once),
+            fetch_size: FetchSize::new(partition_limit, response_limit),
             min_bytes: layers.int("replica.fetch.min.bytes"),
             wait_ms: layers.int("replica.fetch.wait.max.ms"),
             begins_behind_all_copies: layers.boolean("follower.fetch.last.tiered.offset.enable"),

@@ -411,7 +411,7 @@ impl Link {
                     let (traffic, was_busy) = (self.traffic.entry(key).or_default(), partition.is_busy());
                     if traffic.is_busy(bytes, was_busy, &around.settings, around.now.mono) != was_busy {
                         partition.set_busy(!was_busy);
-                        around.replicas.fetchers.refresh(partition, around.settings.per_leader);
+                        around.replicas.fetchers.refresh(partition, around.settings.fanout);
                     }
                 }
                 self.disagreed.remove(&key);

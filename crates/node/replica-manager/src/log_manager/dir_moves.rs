@@ -409,6 +409,7 @@ fn advance(
         Switched::Done(old) => {
             protocol::mark!("dirs.move-completes");
             tracing::info!(target: LOG_TARGET, ?partition, to = to.name, "moved a partition to another log directory");
+            replicas.fetchers.refresh(partition, replicas.fetch_fanout(&replicas.metadata_cache.image()));
             old.into_iter().for_each(|old| replicas.discard_dir(old, partition, now));
             Next::Over
         }

@@ -298,7 +298,7 @@ impl ReplicaManager {
         }
         if partition.open_again() {
             // It may have a leader to follow.
-            self.fetchers.follow(&partition, self.fetchers_per_leader(&self.metadata_cache.image()));
+            self.fetchers.follow(&partition, self.fetch_fanout(&self.metadata_cache.image()));
         } else if partition.needs_space() {
             // Ask the disk: the last known number may be from before it was full.
             dir.space.is_still_too_little(u64::try_from(dir.disk_bytes().0).unwrap_or(0), now.mono);

@@ -62,6 +62,8 @@ pub struct DataDir {
     pub name: String,
     /// Its `directory.id`.
     pub id: Uuid,
+    /// Its position in `log.dirs`; `None` if it only has the metadata log.
+    pub(crate) position: Option<usize>,
     pub log_dir: LogDir,
     /// The free space of its disk, as last seen.
     pub space: SpaceWatch,
@@ -96,10 +98,11 @@ impl DataDir {
         self.log_dir.partitions().iter().any(|partition| &*partition.topic != CLUSTER_METADATA)
     }
 
-    fn new(log_dir: LogDir) -> Self {
+    fn new(log_dir: LogDir, position: Option<usize>) -> Self {
         Self {
             name: absolute(log_dir.path()),
             id: log_dir.directory_id(),
+            position,
             is_familiar: AtomicBool::new(false),
             log_dir,
             space: SpaceWatch::default(),
@@ -273,7 +276,8 @@ impl LogDirs {
                         tracing::warn!(target: LOG_TARGET, %warning, "opened a log directory");
                     }
                     leftovers.extend(dir.take_leftovers());
-                    opened.insert(path, Arc::new(DataDir::new(dir)));
+                    let position = config.log_dirs.iter().position(|listed| listed == path);
+                    opened.insert(path, Arc::new(DataDir::new(dir, position)));
                 }
                 Err(LogDirError::Disk(error)) if path != config.metadata_log_dir && !error.is_shortage() => {
                     unusable.insert(path, error.to_string());

@@ -72,7 +72,7 @@ impl ReplicaManager {
             );
             partition.set_withdrawn(false);
             self.placed(&dir, topic_id, index);
-            self.fetchers.follow(partition, self.fetchers_per_leader(&image));
+            self.fetchers.follow(partition, self.fetch_fanout(&image));
             false
         });
         let mut leave = |partition: &Arc<Partition>, why: &str| {

@@ -113,6 +113,10 @@ impl std::fmt::Display for PauseReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchSource {
     pub leader: BrokerId,
+    /// See [`PartitionState::leader_dir`].
+    pub leader_dir: usize,
+    /// The position of the replica's directory in `log.dirs`.
+    pub dir: usize,
     /// Whether the replica syncs records before it fetches more.
     pub syncs: bool,
     /// Whether a reassignment is copying the partition to this node.
@@ -250,9 +254,11 @@ impl Partition {
     /// The leader to follow; `None` if there is none.
     #[must_use]
     pub fn fetch_source(&self) -> Option<FetchSource> {
-        let (leader, is_copied) = self.with_assigned_state(|term| (term.followed(), term.is_added));
+        let (leader, leader_dir, is_copied) =
+            self.with_assigned_state(|term| (term.followed(), term.leader_dir, term.is_added));
         let (syncs, is_busy) = (self.config.load().unsynced_max(&self.topic).is_some(), self.is_busy());
-        Some(FetchSource { leader: leader.filter(|_| !self.is_offline())?, syncs, is_copied, is_busy })
+        let dir = self.dir.load().as_ref().and_then(|dir| dir.position).unwrap_or(0);
+        Some(FetchSource { leader: leader.filter(|_| !self.is_offline())?, leader_dir, dir, syncs, is_copied, is_busy })
     }
 
     /// See [`FetchSource::is_busy`].

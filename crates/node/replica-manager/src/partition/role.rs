@@ -31,6 +31,8 @@ pub struct PartitionState {
     pub is_leader: bool,
     /// The broker that leads; `None` while no replica can.
     pub leader: Option<BrokerId>,
+    /// The position of the leader's log directory in its registration, or 0 until it has reported the directory.
+    pub leader_dir: usize,
     /// The replicas in sync: they have everything below the high watermark.
     pub isr: Vec<BrokerId>,
     /// Whether this broker is one of them.
@@ -54,11 +56,16 @@ impl PartitionState {
     /// The term of a partition in the metadata, as `broker` sees it.
     pub(crate) fn of(image: &Image, partition: &PartitionImage, broker: BrokerId) -> Self {
         let is_leader = partition.leader == Some(broker);
+        let leader_dir = partition.leader.and_then(|leader| {
+            let dir = partition.directory(leader)?;
+            image.cluster.broker(leader)?.log_dirs.iter().position(|registered| *registered == dir)
+        });
         Self {
             epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
             is_leader,
             leader: partition.leader,
+            leader_dir: leader_dir.unwrap_or(0),
             isr: partition.isr.clone(),
             is_in_sync: partition.isr.contains(&broker),
             elr: partition.eligible_leader_replicas.clone(),
@@ -84,7 +91,8 @@ impl PartitionState {
     /// Whether followers have to fetch anew from this node, which leads in this term, because of what has changed since
     /// `before`.
     pub(crate) fn calls_followers(&self, before: &Self) -> bool {
-        (self.epoch, &self.replicas, &self.adding) != (before.epoch, &before.replicas, &before.adding)
+        (self.epoch, self.leader_dir, &self.replicas, &self.adding)
+            != (before.epoch, before.leader_dir, &before.replicas, &before.adding)
     }
 
     /// Whether this term replaces `known`. Equal epochs may still bring something new: this node adopts an ISR that it

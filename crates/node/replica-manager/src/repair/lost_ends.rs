@@ -187,7 +187,7 @@ impl ReplicaManager {
                 None if self.lost_ends.resolution(&self.metadata_cache, key, epoch).is_some()
                     && partition.open_again() =>
                 {
-                    self.fetchers.follow(&partition, self.fetchers_per_leader(&self.metadata_cache.image()));
+                    self.fetchers.follow(&partition, self.fetch_fanout(&self.metadata_cache.image()));
                     is_any_open = true;
                 }
                 None => {}
