@@ -13,14 +13,15 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 use storage::{
-    Checkpoint,
+    Checkpoint, Holding,
     disk::{Disk, FaultDisk, Open, read_file, write_file},
 };
 
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
-    following::{TOPIC, are_equal, create, leader, produce, replica},
+    following::{TOPIC, are_equal, create, leader, produce, replica, replicated},
+    replication_scale::reassign,
     requests::DIR,
     tiers::{SETTINGS, TIERED},
 };
@@ -294,4 +295,19 @@ fn a_replica_reports_the_epochs_of_its_uncommitted_records() {
     assert_eq!(produce(&mut cluster, 0, 1, &VALUES[1..]), ErrorCode::NONE);
     let end = replica(&cluster, 0).log_end_for_recovery();
     assert_eq!((end.offset, end.uncommitted), (Offset(4), vec![(end.epoch, Offset(1))]));
+}
+
+#[test]
+fn a_replica_that_was_reassigned_while_its_broker_was_down_does_not_count_as_missing() {
+    let mut cluster = replicated(&[]);
+    assert_eq!(produce(&mut cluster, 0, -1, &VALUES), ErrorCode::NONE);
+    let topic_id = replica(&cluster, 2).topic_id();
+    cluster.stop(2);
+    apply(Loss::Deleted, &cluster.members[2].disk, &cluster.members[2].disk);
+    cluster.until("an ISR of two", |cluster| has_isr(cluster, 2));
+    reassign(&mut cluster, TOPIC, &[vec![1, 2]]);
+    cluster.start(2);
+    cluster.until("the broker is back", is_agreed);
+    let log_dir = &cluster.node(2).replicas.dirs.metadata().log_dir;
+    assert_eq!(log_dir.holding(&TopicPartition::new(TOPIC, 0), topic_id), Holding::Nothing);
 }

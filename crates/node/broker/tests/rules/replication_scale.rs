@@ -53,7 +53,7 @@ fn create(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>]) {
     });
 }
 
-fn reassign(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>]) {
+pub(crate) fn reassign(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>]) {
     let partitions = (0..).zip(replicas);
     let partitions = partitions
         .map(|(partition_index, brokers)| ReassignablePartition { partition_index, replicas: Some(ids(brokers)) });
