@@ -37,11 +37,13 @@ fn leaders(image: &Image) -> usize {
 }
 
 impl ReplicaManager {
-    /// Looks up a config, so call it once for many partitions.
+    /// Looks up configs, so call it once for many partitions.
     #[must_use]
     pub fn fetch_fanout(&self, image: &Image) -> FetchFanout {
-        let fetchers = self.metadata_cache.config_layers(image).int("num.replica.fetchers").max(1);
-        FetchFanout::new(fetchers as usize, leaders(image), self.config.log_dirs.len())
+        let layers = self.metadata_cache.config_layers(image);
+        let positive = |name| layers.int(name).max(1) as usize;
+        let responses_max = self.config.machine.request_bytes() as usize / positive("replica.fetch.response.max.bytes");
+        FetchFanout::new(positive("num.replica.fetchers"), leaders(image), self.config.log_dirs.len(), responses_max)
     }
 }
 
@@ -56,17 +58,10 @@ impl FetcherConfig {
             |name: &str| Limit { bytes: usize::try_from(layers.int(name)).unwrap_or(0), is_fixed: layers.is_set(name) };
         let fanout = replicas.fetch_fanout(&image);
         let leaders_at_once = replicas.config.machine.follower_writers().div_ceil(fanout.lanes);
-        let (partition_limit, mut response_limit) =
-            (limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes"));
-        if !response_limit.is_fixed {
-            // More log directories must not multiply the memory that a lagging broker needs.
-            let share = response_limit.bytes / fanout.links_per_fetcher();
-            response_limit.bytes = share.max(partition_limit.bytes).min(response_limit.bytes);
-        }
         Self {
             fanout,
             writers: fanout.fetchers * leaders(&image).min(leaders_at_once),
-            fetch_size: FetchSize::new(partition_limit, response_limit),
+            fetch_size: FetchSize::new(limit("replica.fetch.max.bytes"), limit("replica.fetch.response.max.bytes")),
             min_bytes: layers.int("replica.fetch.min.bytes"),
             wait_ms: layers.int("replica.fetch.wait.max.ms"),
             begins_behind_all_copies: layers.boolean("follower.fetch.last.tiered.offset.enable"),

@@ -28,15 +28,11 @@ pub struct FetchFanout {
 }
 
 impl FetchFanout {
-    pub(super) fn new(fetchers: usize, leaders: usize, dirs: usize) -> Self {
-        let links = (LINKS_MAX / (leaders * fetchers)).max(1);
+    /// There is memory for `responses_max` full responses. While the node catches up, each link may hold one.
+    pub(super) fn new(fetchers: usize, leaders: usize, dirs: usize, responses_max: usize) -> Self {
+        let links = (LINKS_MAX.min(responses_max) / (leaders * fetchers)).max(1);
         let lanes = dirs.clamp(1, links);
         Self { fetchers, lanes, leader_dirs: links / lanes }
-    }
-
-    /// How many links one fetcher has to a leader with as many log directories as this node.
-    pub(super) fn links_per_fetcher(self) -> usize {
-        self.lanes * self.leader_dirs.min(self.lanes)
     }
 }
 

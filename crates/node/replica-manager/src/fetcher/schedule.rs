@@ -111,7 +111,7 @@ mod tests {
     fn a_hung_directory_leaves_the_other_ones_their_workers() {
         const LEADERS: i32 = 20;
         for is_busy in [false, true] {
-            let (mut schedule, fanout) = (Schedule::default(), FetchFanout::new(1, LEADERS as usize, 2));
+            let (mut schedule, fanout) = (Schedule::default(), FetchFanout::new(1, LEADERS as usize, 2, 100));
             for (dir, leader) in (0..2).flat_map(|dir| (0..LEADERS).map(move |leader| (dir, BrokerId(leader)))) {
                 let source = FetchSource { leader, leader_dir: 0, dir, syncs: false, is_copied: false, is_busy };
                 schedule.enqueue(LinkId::of(source, 0, fanout));

@@ -30,8 +30,8 @@ configs! { pub(super) static REPLICATION, Kafka:
     "replica.fetch.backoff.ms", Int, "1000", AtLeast(0), ReadOnly, Works,
         "How long a follower waits after a failed fetch.";
     "replica.fetch.response.max.bytes", Int, "10485760", AtLeast(0), ReadOnly, Works,
-        "Maximum bytes that a follower requests in one fetch, across all partitions. Unless set, it is divided among \
-         log directories, and grows up to 48 MiB while a distant leader's responses are full.";
+        "Maximum bytes that a follower requests in one fetch, across all partitions. Unless set, it grows up to 48 MiB \
+         while a distant leader's responses are full.";
     "replica.socket.timeout.ms", Int, "30000", Any, ReadOnly, Works,
         "How long a follower waits for the leader's response. At least `replica.fetch.wait.max.ms`.";
     "replica.socket.receive.buffer.bytes", Int, "65536", Any, ReadOnly, Works,
