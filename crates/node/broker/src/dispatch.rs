@@ -28,6 +28,7 @@ use protocol::{
     messages::{
         alter_configs::AlterConfigsRequest,
         envelope::{EnvelopeRequest, EnvelopeResponse},
+        fetch::FetchRequest,
         incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse},
     },
     types::Now,
@@ -155,8 +156,16 @@ fn try_dispatch(
         node.clients.outdated.report(peer, &header, api, &served);
         return Ok(ResponseAction::Close(UNSUPPORTED_VERSION_REASON));
     }
-    // DescribeConfigs carries the node's status, which names the stalled directory.
-    let needs_metadata = || !is_handshake(api.key) && api.key != ApiKey::DESCRIBE_CONFIGS;
+    let needs_metadata = || match api.key {
+        // It carries the node's status, which names the stalled directory.
+        ApiKey::DESCRIBE_CONFIGS => false,
+        ApiKey::PRODUCE if node.impairments.is_handing_over() => quotas::produce_acks(frame) != Some(-1),
+        ApiKey::FETCH if node.impairments.is_handing_over() => {
+            let fetch = codec::decode_from::<FetchRequest<'_>>(&mut reader.clone(), version);
+            !fetch.is_ok_and(|fetch| fetch.replica_id.max(fetch.replica_state.replica_id).0 >= 0)
+        }
+        key => !is_handshake(key),
+    };
     if node.impairments.is_cut_off(peer.is_controller_listener) && image.is_some() && needs_metadata() {
         return Ok(ResponseAction::Close(CUT_OFF_REASON));
     }

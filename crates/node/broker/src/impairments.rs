@@ -4,12 +4,16 @@
 //! A request that hangs on a stalled disk never gets a response, so its client would learn of the new leader only after
 //! its own timeout. After a failover, the driver therefore [closes](Impairments::abandons_before) those connections.
 //!
-//! A follower's fetch covers all log directories, so one that hangs also stops the replication of the healthy ones. It
+//! A follower's fetch may cover several log directories, so one that hangs can stop the replication of healthy ones. It
 //! is closed [as soon as](Impairments::abandons_followers_before) a directory fails a check, and the next fetch skips
 //! that directory.
 //!
 //! If the stall also keeps this node from applying metadata, it is *cut off*: it cannot know where its partitions have
 //! moved. It then closes a connection at its first request for data, so that the client turns to another broker.
+//!
+//! The partitions in its healthy directories may not have moved yet. During a *handover*, which lasts one session, it
+//! therefore still serves followers and writes with acks=all. Those cannot succeed once the followers have a new leader,
+//! and their connections are then closed within a fraction of a second.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -47,8 +51,11 @@ pub struct Impairments {
     /// `None` while detection is off.
     found: Mutex<Option<ImpairmentCheck>>,
     abandonment: Mutex<Abandonment>,
+    /// Closes the connections of clients sooner than `abandonment` does.
+    handover_abandonment: Mutex<Abandonment>,
     follower_abandonment: Mutex<Abandonment>,
     is_cut_off: AtomicBool,
+    is_handing_over: AtomicBool,
     /// Whether the cause is that Raft itself waits for the disk.
     is_raft_stuck: AtomicBool,
     /// For each log directory.
@@ -68,8 +75,10 @@ impl Impairments {
         Self {
             found: Mutex::default(),
             abandonment: Mutex::default(),
+            handover_abandonment: Mutex::default(),
             follower_abandonment: Mutex::default(),
             is_cut_off: AtomicBool::new(false),
+            is_handing_over: AtomicBool::new(false),
             is_raft_stuck: AtomicBool::new(false),
             probes: (0..dirs).map(|_| ProbeRequest::default()).collect(),
             shared_workers: SharedWorkers::default(),
@@ -83,13 +92,14 @@ impl Impairments {
     }
 
     /// If this returns a time, the driver closes each broker connection that has been waiting for a response since
-    /// then. It has to ask at least twice a second.
+    /// then. It has to ask at least twice a second, and far more often during a [handover](Self::is_handing_over).
     #[must_use]
-    pub fn abandons_before(&self, now: Monotonic) -> Option<Monotonic> {
-        self.abandonment.lock().before(now)
+    pub fn abandons_before(&self, now: Monotonic, is_follower: bool) -> Option<Monotonic> {
+        let sooner = self.handover_abandonment.lock().before(now).filter(|_| !is_follower);
+        self.abandonment.lock().before(now).max(sooner)
     }
 
-    /// The same for the connections of followers. If the driver closes any, it has to
+    /// The same for followers, before any failover. If the driver closes any, it has to
     /// [report](replica_manager::LogDirs::note_hung_fetch) that.
     #[must_use]
     pub fn abandons_followers_before(&self, now: Monotonic) -> Option<Monotonic> {
@@ -101,6 +111,12 @@ impl Impairments {
     #[must_use]
     pub fn is_cut_off(&self, is_controller_listener: bool) -> bool {
         if is_controller_listener { &self.is_raft_stuck } else { &self.is_cut_off }.load(Ordering::Relaxed)
+    }
+
+    /// See the [module](self).
+    #[must_use]
+    pub fn is_handing_over(&self) -> bool {
+        self.is_handing_over.load(Ordering::Relaxed)
     }
 
     pub(crate) fn probe_notify(&self, dir: usize) -> &Notify {

@@ -143,7 +143,8 @@ impl Connection {
 
     /// Whether the driver has to close it, so that its client turns to the new leaders.
     fn is_abandoned(&self, host: &Host, now: Now) -> bool {
-        let before = host.node.as_ref().and_then(|node| node.impairments.abandons_before(now.mono));
+        let is_follower = self.peer.is_follower.get();
+        let before = host.node.as_ref().and_then(|node| node.impairments.abandons_before(now.mono, is_follower));
         !self.peer.is_controller_listener && self.waits_since.zip(before).is_some_and(|(since, before)| since <= before)
     }
 

@@ -104,7 +104,8 @@ fn writes_resume_while_a_host_is_impaired_and_nothing_moves_if_all_are() {
         );
         pass(&plan.parse().unwrap())
     };
-    for fault in [r#"fault = "stall-disk""#, r#"fault = "stall-disk", dir = 1"#, r#"fault = "block-listener""#] {
+    let stalls = [r#"fault = "stall-disk""#, r#"fault = "stall-disk", dir = 0"#, r#"fault = "stall-disk", dir = 1"#];
+    for fault in stalls.into_iter().chain([r#"fault = "block-listener""#]) {
         for host in ["controller", "node 1"] {
             let summary = run(&format!(r#"{fault}, host = "{host}""#));
             assert_eq!(count(&summary, "failovers that were verified during their fault"), 1, "{fault}, {host}");

@@ -19,6 +19,7 @@ use server_common::SharedFlag;
 use super::Shared;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const HANDOVER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Stands for the time since which a connection has waited, while it has no request in progress.
 const IDLE: u64 = u64::MAX;
@@ -79,7 +80,8 @@ impl Waits {
 /// Runs until the future is dropped.
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        let is_handing_over = shared.node.impairments.is_handing_over();
+        tokio::time::sleep(if is_handing_over { HANDOVER_CHECK_INTERVAL } else { CHECK_INTERVAL }).await;
         let (Shared { node, waits, .. }, now) = (&*shared, shared.clock.mono());
         let is_follower = |wait: &Wait| wait.is_follower.get();
         let before = node.impairments.abandons_followers_before(now);
@@ -87,8 +89,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             node.replicas.dirs.note_hung_fetch();
             tracing::warn!(connections, "closed connections of followers, so that they can replicate the other disks");
         }
-        let before = node.impairments.abandons_before(now);
-        if let Some(connections @ 1..) = before.map(|before| waits.abandon(before, |_| true)) {
+        let abandon = |of_followers| {
+            let before = node.impairments.abandons_before(now, of_followers);
+            before.map_or(0, |before| waits.abandon(before, |wait| is_follower(wait) == of_followers))
+        };
+        if let connections @ 1.. = abandon(false) + abandon(true) {
             tracing::warn!(connections, "closed connections whose requests were waiting for a stalled disk");
         }
     }

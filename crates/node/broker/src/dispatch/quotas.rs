@@ -122,9 +122,13 @@ pub fn partial_throttled_until(node: &Node, peer: &mut Peer, start: &[u8], size:
 /// Whether these bytes begin a Produce with acks=0. Its client may close the connection, and still mean it.
 #[must_use]
 pub fn expects_no_response(frame: &[u8]) -> bool {
+    produce_acks(frame) == Some(0)
+}
+
+/// `None` unless these bytes begin a Produce.
+pub(super) fn produce_acks(frame: &[u8]) -> Option<i16> {
     let reader = &mut Reader::new(frame);
-    header(reader).is_some_and(|header| {
-        let format = ProduceRequest::SCHEMA.format(header.api_version);
-        Str::decode_nullable(reader, format).is_ok() && i16::decode(reader, format) == Ok(0)
-    })
+    let format = ProduceRequest::SCHEMA.format(header(reader)?.api_version);
+    Str::decode_nullable(reader, format).ok()?;
+    i16::decode(reader, format).ok()
 }

@@ -24,6 +24,9 @@ const STUCK_INTERVALS: u32 = 2;
 /// How long requests are abandoned after a failover. The last ones that can hang began just before it.
 const ABANDONMENT_MS: u64 = 2000;
 
+/// How often per check interval a handover looks for the metadata change that this node cannot write.
+const HANDOVER_POLLS: u64 = 8;
+
 /// A node without other brokers has nowhere to fail over to.
 pub(crate) fn workers(node: &Node) -> usize {
     usize::from(node.config.roles.broker && node.image().cluster.brokers.len() > 1)
@@ -36,16 +39,27 @@ pub(crate) struct ImpairmentChecker {
     dirs: Vec<Detector>,
     peers: Peers,
     workers: StuckWorkers,
+    /// Set while the directory of the metadata log is impaired, and another one is not.
+    handover: Option<Handover>,
+}
+
+#[derive(Debug)]
+struct Handover {
+    /// By then, the controller has moved the partitions or fenced this broker.
+    until: Monotonic,
+    /// Counts polls instead of check intervals.
+    workers: StuckWorkers,
 }
 
 impl Worker for ImpairmentChecker {
     fn step(&mut self, node: &Node, now: Now, _: ThrottleFn<'_>) -> Step {
+        let interval_ms = (node.config.quorum.broker_session_timeout_ms / u64::from(CHECKS_PER_SESSION)).max(1);
         if self.due <= now.mono {
-            let interval_ms = (node.config.quorum.broker_session_timeout_ms / u64::from(CHECKS_PER_SESSION)).max(1);
             let image = node.image();
             let configs = node.metadata_cache.config_layers(&image);
             if configs.boolean(DETECTION_ENABLE) {
                 self.check_dirs(node);
+                self.update_handover(node, now.mono);
                 if node.replicas.dirs.may_block_followers() {
                     let after_ms = u64::try_from(configs.int("replica.fetch.wait.max.ms")).unwrap_or(0) + interval_ms;
                     // The last fetch that can hang begins just before the directory is skipped.
@@ -61,13 +75,15 @@ impl Worker for ImpairmentChecker {
             }
             self.due = now.mono.plus_ms(interval_ms);
         }
-        Step::SleepUntil(self.due)
+        let next_poll = self.poll_handover(node, interval_ms, now.mono);
+        Step::SleepUntil(next_poll.map_or(self.due, |next| next.min(self.due)))
     }
 
     fn leave(&mut self, node: &Node, now: Now) {
         *self = Self::default();
         node.replicas.dirs.all().for_each(|dir| dir.note_check(None, false));
         node.impairments.is_cut_off.store(false, Ordering::Relaxed);
+        node.impairments.is_handing_over.store(false, Ordering::Relaxed);
         node.impairments.is_raft_stuck.store(false, Ordering::Relaxed);
         node.controller_clients.lifecycle.report_impairments(Vec::new(), now.mono);
         *node.impairments.found.lock() = None;
@@ -114,12 +130,38 @@ impl ImpairmentChecker {
         self.dirs.iter().any(|detector| detector.condition() == Condition::Impaired)
     }
 
+    fn update_handover(&mut self, node: &Node, now: Monotonic) {
+        let dirs = &node.replicas.dirs;
+        let is_needed = dirs.metadata().is_impaired() && dirs.online().any(|dir| !dir.is_impaired());
+        let until = now.plus_ms(node.config.quorum.broker_session_timeout_ms);
+        self.handover =
+            is_needed.then(|| self.handover.take().unwrap_or(Handover { until, workers: StuckWorkers::default() }));
+        let is_running = self.handover.as_ref().is_some_and(|handover| now < handover.until);
+        node.impairments.is_handing_over.store(is_running, Ordering::Relaxed);
+    }
+
+    /// Returns when to poll again. Until Raft hangs in a write, no partition has moved.
+    fn poll_handover(&mut self, node: &Node, interval_ms: u64, now: Monotonic) -> Option<Monotonic> {
+        let handover = self.handover.as_mut().filter(|_| node.impairments.is_handing_over())?;
+        let poll_ms = (interval_ms / HANDOVER_POLLS).max(1);
+        handover.workers.check(&node.impairments.shared_workers);
+        self.release_clients(node, interval_ms, now);
+        if node.impairments.is_cut_off(false) {
+            protocol::mark!("impairments.hands-over");
+            *node.impairments.handover_abandonment.lock() =
+                Abandonment { until: now.plus_ms(interval_ms), after_ms: 2 * poll_ms };
+        }
+        Some(now.plus_ms(poll_ms))
+    }
+
     /// Sends clients to the new leaders.
     fn release_clients(&self, node: &Node, interval_ms: u64, now: Monotonic) {
-        let is_stuck = |name, intervals| self.workers.stuck_for(intervals).any(|stuck| stuck == name);
+        let is_stuck = |name, intervals| self.workers.is_stuck(name, intervals);
+        let handover = self.handover.as_ref().filter(|_| node.impairments.is_handing_over());
+        let is_raft_stuck = handover.map_or(&self.workers, |handover| &handover.workers).is_stuck("raft", 1);
         // If this node is the only controller, no partition can have moved.
         let is_cut_off = self.is_any_dir_impaired()
-            && (is_stuck("raft", 1) || is_stuck("metadata", STUCK_INTERVALS))
+            && (is_raft_stuck || is_stuck("metadata", STUCK_INTERVALS))
             && !node.quorum.last_overview().is_alone;
         if is_cut_off && !node.impairments.is_cut_off(false) {
             tracing::error!(
@@ -134,7 +176,7 @@ impl ImpairmentChecker {
             *node.impairments.abandonment.lock() = Abandonment { until, after_ms: interval_ms };
         }
         // A session only looks at partitions that have changed, and a stalled one cannot apply its new role.
-        if node.impairments.abandons_before(now).is_some() {
+        if node.impairments.abandons_before(now, false).is_some() {
             node.clients.fetch_sessions.close_consumer_sessions();
         }
     }

@@ -45,6 +45,10 @@ impl StuckWorkers {
         }
     }
 
+    pub(super) fn is_stuck(&self, name: &str, intervals: u32) -> bool {
+        self.stuck_for(intervals).any(|stuck| stuck == name)
+    }
+
     /// The workers that have been in the same step for at least this many check intervals.
     pub(super) fn stuck_for(&self, intervals: u32) -> impl Iterator<Item = &'static str> {
         NAMES.into_iter().zip(self.0).filter(move |(_, (_, stuck))| *stuck >= intervals).map(|(name, _)| name)

@@ -37,6 +37,7 @@ mod full_disks;
 mod full_replicas;
 mod group_failover;
 mod groups;
+mod handover;
 mod health_checks;
 mod held_application;
 mod held_decision;

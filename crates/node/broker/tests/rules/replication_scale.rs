@@ -35,7 +35,7 @@ fn ids(brokers: &[i32]) -> Vec<BrokerId> {
 }
 
 /// Creates a topic with one partition for each list of replicas.
-fn create(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>]) {
+pub(crate) fn create(cluster: &mut Cluster, name: &'static str, replicas: &[Vec<i32>]) {
     let assignments = (0..).zip(replicas);
     let assignments = assignments
         .map(|(partition_index, brokers)| CreatableReplicaAssignment { partition_index, broker_ids: ids(brokers) });

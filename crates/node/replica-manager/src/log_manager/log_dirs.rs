@@ -169,7 +169,8 @@ impl DataDir {
         self.blocks_writes.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn is_impaired(&self) -> bool {
+    #[must_use]
+    pub fn is_impaired(&self) -> bool {
         self.is_impaired.load(Ordering::Relaxed)
     }
 
