@@ -97,6 +97,26 @@ fn two_commits_in_one_epoch_are_two_commits() {
 }
 
 #[test]
+fn a_commit_that_its_retry_has_overtaken_does_not_join_the_next_transaction() {
+    let node = with_groups();
+    let verified = |offset| {
+        let asked = commit(&node, 3, 0, offset);
+        answer(&node, &question(&node).expect("the coordinator is asked"), ErrorCode::NONE);
+        asked
+    };
+    let mut end = marker("__consumer_offsets", 0, 0, true);
+    end.markers[0].transaction_version = 1;
+    let original = verified(5);
+    assert_eq!(committed(&node, verified(5)), ErrorCode::NONE);
+    assert_eq!(ended(&node, &end), ErrorCode::NONE);
+    assert_eq!(committed(&node, verified(6)), ErrorCode::NONE);
+
+    assert_eq!(committed(&node, original), ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    assert_eq!(ended(&node, &end), ErrorCode::NONE);
+    assert_eq!(fetched(&node), (ErrorCode::NONE, 6));
+}
+
+#[test]
 fn without_verification_older_clients_commit_without_a_question() {
     let node = with_groups_and("transaction.partition.verification.enable", "false");
     for offset in [5, 6] {
