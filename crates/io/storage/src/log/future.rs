@@ -261,6 +261,11 @@ impl FutureLog {
             // Without records, no sync has made the directory's name durable.
             self.on_disk(self.log.shared.disk.sync_dir(&self.log.shared.root))?;
         }
+        let Log { shared, partition, list, .. } = &self.log;
+        if shared.list_bounds(partition).is_none() {
+            // An empty log saves no list, which would record the count.
+            self.on_disk(shared.set_truncations(partition, list.truncations()))?;
+        }
         for kind in [Checkpoint::RecoveryPoint, Checkpoint::LogStart, Checkpoint::Cleaner] {
             self.on_disk(self.log.shared.save(kind))?;
         }

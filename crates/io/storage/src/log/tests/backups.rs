@@ -124,31 +124,42 @@ fn a_backup_from_before_the_log_was_emptied_is_not_joined_to_later_segments() {
 
 #[test]
 fn a_backup_from_before_a_move_and_a_truncation_is_not_joined_to_later_segments() {
-    let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
-    let mut source = Node::new(&FaultDisk::new(1));
-    let mut target = Node::on(source.disk.clone(), Path::new("/other"));
-    let mut log = source.open(config);
-    fetch(&mut log, &[3, 3]);
-    log.truncate_to(Offset(1)).unwrap();
-    fetch(&mut log, &[3, 3, 3]);
-    let backup = source.files().iter().map(|name| (target.path(name), source.file(name))).collect();
+    for moves_empty in [false, true] {
+        let config = LogConfig { segment_bytes: 2 * batch(1).len() as u32, ..LogConfig::default() };
+        let mut source = Node::new(&FaultDisk::new(1));
+        let mut target = Node::on(source.disk.clone(), Path::new("/other"));
+        let mut log = source.open(config);
+        fetch(&mut log, &[3, 3]);
+        log.truncate_to(Offset(1)).unwrap();
+        fetch(&mut log, &[3, 3, 3]);
+        let backup = source.files().iter().map(|name| (target.path(name), source.file(name))).collect();
 
-    log.begin_move();
-    let mut future = target.start().future_log(&partition(), TOPIC_ID, &config, Uuid::ONE, NOW).unwrap();
-    while !log.prepare_switch(&mut future, NOW).unwrap() {
-        let step = log.copy_step(&mut future, 1).unwrap();
-        future.apply(step, NOW).unwrap();
+        if moves_empty {
+            log.truncate_fully(Offset::ZERO, NOW).unwrap();
+        }
+        log.begin_move();
+        let dir = target.start();
+        dir.make_future(&partition(), TOPIC_ID, Uuid::ONE).unwrap();
+        let mut future = dir.future_log(&partition(), TOPIC_ID, &config, Uuid::ONE, NOW).unwrap();
+        while !log.prepare_switch(&mut future, NOW).unwrap() {
+            let step = log.copy_step(&mut future, 1).unwrap();
+            future.apply(step, NOW).unwrap();
+        }
+        future.settle().unwrap();
+        log.switch(future, NOW).unwrap().run();
+        log.switched().unwrap();
+        if moves_empty {
+            log = open_accepting_loss(&mut target, config);
+        } else {
+            log.truncate_fully(Offset::ZERO, NOW).unwrap();
+        }
+        fetch(&mut log, &[4; 9]);
+        let current = content(&target, &mut log).batches;
+        restore(&target, &backup);
+
+        let mut log = open_accepting_loss(&mut target, config);
+        assert!(content(&target, &mut log).batches.iter().all(|batch| current.contains(batch)), "{moves_empty}");
     }
-    future.settle().unwrap();
-    log.switch(future, NOW).unwrap().run();
-    log.switched().unwrap();
-    log.truncate_fully(Offset::ZERO, NOW).unwrap();
-    fetch(&mut log, &[4; 9]);
-    let current = content(&target, &mut log).batches;
-    restore(&target, &backup);
-
-    let mut log = open_accepting_loss(&mut target, config);
-    assert!(content(&target, &mut log).batches.iter().all(|batch| current.contains(batch)));
 }
 
 #[test]
