@@ -6,7 +6,11 @@ use protocol::{
     ErrorCode,
     types::{BrokerId, Offset},
 };
-use storage::disk::{Disk, Open};
+use storage::{
+    disk::{Disk, Open},
+    files::SPARE,
+    space::RESERVE_FILE,
+};
 
 use crate::{
     cluster::{Cluster, is_agreed},
@@ -149,4 +153,22 @@ fn a_replica_that_is_behind_gets_the_segments_that_its_leader_had_lost() {
     let behind = replica(&cluster, 2);
     assert_eq!((behind.is_withdrawn(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(3)));
     cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
+}
+
+#[test]
+fn the_space_for_votes_leaves_a_node_enough_to_start() {
+    let mut cluster = replicated(&[]);
+    cluster.kill(2);
+    let (disk, dir) = (cluster.members[2].disk.clone(), Path::new(DIR));
+    for file in [dir.join(RESERVE_FILE), dir.join("__cluster_metadata-0").join(SPARE)] {
+        disk.unlink(&file).expect("it exists");
+    }
+    for free_bytes in [32 << 10, 64 << 10].into_iter().flat_map(|spare| [0, 100, 300].map(|more| spare + more)) {
+        cluster.members[2].disk = disk.fork();
+        let (free, total) = disk.space(dir).expect("a disk");
+        cluster.members[2].disk.set_capacity(total - free + free_bytes);
+        cluster.start(2);
+        cluster.until(&format!("it starts with {free_bytes} bytes"), |cluster| cluster.node(2).is_up());
+        cluster.kill(2);
+    }
 }

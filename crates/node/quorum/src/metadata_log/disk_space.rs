@@ -115,8 +115,11 @@ impl Quorum {
 
     /// Reserves the space for votes, or less if there is less. Returns whether there was any.
     pub(super) fn hold_spare(&self) -> bool {
+        // It leaves half of the free space, because a node that cannot start frees none.
+        let bytes_max = self.disk.space(&self.dir).map_or(SPARE_BYTES, |(free, _)| free / 2).max(SPARE_BYTES >> 3);
+        let mut sizes = (0..=3).map(|times| SPARE_BYTES >> times).filter(|bytes| *bytes <= bytes_max);
         let spare = self.disk.open(&self.dir.join(files::SPARE), Open::OrCreate);
-        spare.is_ok_and(|file| (0..4).any(|times| file.allocate(SPARE_BYTES >> times).is_ok()))
+        spare.is_ok_and(|file| sizes.any(|bytes| file.allocate(bytes).is_ok()))
     }
 
     /// Writes `quorum-state` durably, also on a full disk.
