@@ -73,6 +73,9 @@ impl World {
     }
 
     fn stop(&mut self, host: usize) -> Result<(), CloseError> {
+        if self.is_cluster() {
+            self.remember_voters(host);
+        }
         self.follow_last_retention(host);
         self.hosts[host].stop(self.time_ns)
     }
