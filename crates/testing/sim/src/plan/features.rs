@@ -176,17 +176,20 @@ pub(super) enum Aim {
     MarkerLostInElection,
     /// A new disk fills up while its leader resumes after the remote segments.
     FullDiskAfterDiskLoss,
+    /// A repair can reach only the former leader, which still has the records that an unclean election has lost.
+    RepairFromFormerLeader,
 }
 
 impl Aim {
     /// With their features, and the fewest hosts.
-    const ALL: [(Self, &[Feature], u8); 6] = [
+    const ALL: [(Self, &[Feature], u8); 7] = [
         (Self::OutdatedFollower, &[Compaction, LostDisks], 3),
         (Self::ExpiryDuringFailover, &[Tiers, Retention, Crashes], 3),
         (Self::ListLossAfterOffload, &[Tiers, Producers, Corruption, Crashes], 1),
         (Self::FullDiskAfterPowerCut, &[FullDisks, PowerCuts], 1),
         (Self::MarkerLostInElection, &[UncleanElections], 3),
         (Self::FullDiskAfterDiskLoss, &[Restores, FullDisks], 2),
+        (Self::RepairFromFormerLeader, &[Corruption, UncleanElections, BlockedListeners, Crashes], 3),
     ];
 
     fn excludes(self, feature: Feature) -> bool {

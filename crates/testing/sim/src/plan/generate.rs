@@ -32,6 +32,9 @@ const UNCLEAN: &str = "unclean";
 
 const UNCLEAN_TRANSACTIONS: &str = "unclean-transactions";
 
+/// Like [`UNCLEAN`], but with a third replica.
+const UNCLEAN_REPAIRED: &str = "unclean-repaired";
+
 const KEYED: &str = "keyed";
 
 const EXPIRING: &str = "expiring";
@@ -92,6 +95,7 @@ impl Plan {
 fn duration_ms(features: &Features, rng: &mut Rng) -> u64 {
     match () {
         () if features.has(Mirrors) => 45_000,
+        () if features.aim == Some(Aim::RepairFromFormerLeader) => 21_000,
         () if features.has(Racks) => 15_000,
         // Only records that are a few seconds old expire, or can be corrupted under a running node.
         () if features.has(Corruption) || features.has(Retention) => pick(rng, &[6_000, 10_000]),
@@ -420,6 +424,7 @@ impl Generator<'_> {
         let mut topic = Topic { name: name.to_owned(), ledger, ..Topic::default() };
         let all = 1..=i32::from(self.features.hosts);
         let (mut brokers, replicas): (Vec<_>, _) = match () {
+            () if name == UNCLEAN_REPAIRED => (all.collect(), 3),
             () if name.starts_with(UNCLEAN) => (all.collect(), 2),
             // Two replicas in each of the first two racks.
             () if self.has(Racks) => ((1..=4).collect(), 4),

@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use metadata::impairment::DETECTION_ENABLE;
+
 use super::{
     super::{Death, FaultKind, Harm, PartitionName, RESTART, Target, Workload, features::Aim},
-    EXPIRING, Generator, KEYED, UNCLEAN_TRANSACTIONS,
+    EXPIRING, Generator, KEYED, UNCLEAN_REPAIRED, UNCLEAN_TRANSACTIONS,
 };
 
 impl Generator<'_> {
@@ -62,7 +64,26 @@ impl Generator<'_> {
                     self.add_quota_after("tiers.leader-skips-remote-records", at_ms, None, writes);
                 }
             }
+            Aim::RepairFromFormerLeader => self.add_repair_from_former_leader(),
         }
+    }
+
+    fn add_repair_from_former_leader(&mut self) {
+        // A failover or an earlier fault would replace the first leader too soon.
+        let configs = [(DETECTION_ENABLE, "false"), ("replica.lag.time.max.ms", "4000")];
+        self.cluster.configs.extend(configs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        self.cluster.faults.retain(|fault| fault.at_ms > 14_000);
+        let topic = self.add_topic(UNCLEAN_REPAIRED, 1, true, &[("internal.segment.bytes", "800")]);
+        let replicas = &self.cluster.topic(&topic).expect("it was just added").replicas[0];
+        let [former, leader, follower] = [0, 1, 2].map(|at| Some(Target::Node(replicas[at])));
+        self.cluster.workloads.push(Workload::Update { topic: topic.clone(), pace_ms: 300 });
+        // The first leader drops its followers from the ISR, and commits records alone.
+        self.push(0, FaultKind::BlockListener, former.clone()).for_ms = 13_000;
+        self.push(6_000, FaultKind::Crash { how: Death::Kill, after_writes: None }, former).for_ms = 8_000;
+        // When it returns, it cannot reach the new leader to truncate them.
+        self.push(13_500, FaultKind::BlockListener, leader).for_ms = 7_500;
+        let partition = PartitionName { topic, index: 0 };
+        self.push(14_000, FaultKind::Corrupt { partition, harm: Harm::Length, offset: Some(0) }, follower);
     }
 
     fn add_quota_after(&mut self, mark: &str, at_ms: u64, host: Option<Target>, writes: Range<u64>) {
