@@ -90,11 +90,16 @@ impl ClusterSnapshot {
     /// Corrects the reasons of missing replicas, once the statuses show which brokers have a stalled disk.
     pub(crate) fn attribute_to_stalled_disks(&mut self) {
         let stalled: Vec<_> = self.broker_ids().filter(|id| self.has_stalled_dir(*id)).collect();
-        for (id, why) in self.unhealthy.iter_mut().flat_map(|one| one.health.missing.iter_mut()) {
-            if matches!(why, Why::Down | Why::Unreachable | Why::CaughtUp) && stalled.contains(id) {
-                *why = Why::DiskStalled;
+        let mut unhealthy = std::mem::take(&mut self.unhealthy);
+        for one in &mut unhealthy {
+            for (id, why) in one.health.missing.iter_mut().filter(|(id, _)| stalled.contains(id)) {
+                let lags_on_stalled_disk = *why == Why::Behind && self.is_replica_impaired(*id, &one.partition);
+                if lags_on_stalled_disk || matches!(why, Why::Down | Why::Unreachable | Why::CaughtUp) {
+                    *why = Why::DiskStalled;
+                }
             }
         }
+        self.unhealthy = unhealthy;
     }
 }
 
@@ -165,6 +170,15 @@ mod tests {
         assert_eq!(kinds(&cluster), [Kind::BrokerImpaired]);
         cluster.place_replica(1, "/other", "t");
         assert!(kinds(&cluster).contains(&Kind::FollowerStalled));
+    }
+
+    #[test]
+    fn a_replica_on_a_stalled_disk_is_not_reported_as_lagging() {
+        let mut cluster = snapshot(&[], &[("t", &[(2, &[2, 3])])]);
+        assert_eq!(cluster.unhealthy[0].health.missing[&BrokerId(1)], Why::Behind);
+        cluster.stall_directory(1);
+        cluster.attribute_to_stalled_disks();
+        assert_eq!(cluster.unhealthy[0].health.missing[&BrokerId(1)], Why::DiskStalled);
     }
 
     #[test]
