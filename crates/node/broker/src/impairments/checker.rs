@@ -158,7 +158,7 @@ impl ImpairmentChecker {
     fn release_clients(&self, node: &Node, interval_ms: u64, now: Monotonic) {
         let is_stuck = |name, intervals| self.workers.is_stuck(name, intervals);
         let handover = self.handover.as_ref().filter(|_| node.impairments.is_handing_over());
-        let is_raft_stuck = handover.map_or(&self.workers, |handover| &handover.workers).is_stuck("raft", 1);
+        let is_raft_stuck = is_stuck("raft", 1) || handover.is_some_and(|it| it.workers.is_stuck("raft", 1));
         // If this node is the only controller, no partition can have moved.
         let is_cut_off = self.is_any_dir_impaired()
             && (is_raft_stuck || is_stuck("metadata", STUCK_INTERVALS))
