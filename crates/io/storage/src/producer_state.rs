@@ -352,8 +352,10 @@ impl ProducerStates {
         let is_open = known.is_some_and(|known| known.transaction_start.is_some());
         let has_begun = is_open && is_current;
         let begun = begun.filter(|_| !has_begun);
+        // Offset commits have no sequence numbers. One that was to begin a transaction must not join a later one.
+        let may_join = has_begun && !matches!(origin, AppendOrigin::Coordinator(Some(_)));
         if header.attributes.is_transactional()
-            && !has_begun
+            && !may_join
             && !begun.is_some_and(|begun| origin.guard() == Some(&begun.guard))
             && !bugs::on("late-batch-begins-transaction")
         {

@@ -14,10 +14,7 @@
 //!
 //! Source: Kafka `VerificationStateEntry`, `VerificationGuard`; KIP-890.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::Arc;
 
 use protocol::{
     records::BatchHeader,
@@ -27,15 +24,7 @@ use protocol::{
 
 /// Proves that the log expected a transaction before the coordinator was asked, and that no marker came since.
 #[derive(Clone, Debug)]
-pub struct VerificationGuard(Arc<AtomicBool>);
-
-impl VerificationGuard {
-    /// Whether a batch has begun the transaction. All requests that wait for the same one share a guard.
-    #[must_use]
-    pub fn is_used(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-}
+pub struct VerificationGuard(Arc<()>);
 
 impl PartialEq for VerificationGuard {
     fn eq(&self, other: &Self) -> bool {
@@ -78,7 +67,7 @@ impl Verifications {
         now: Timestamp,
     ) -> VerificationGuard {
         let begun = self.0.entry(producer).or_insert_with(|| Verification {
-            guard: VerificationGuard(Arc::default()),
+            guard: VerificationGuard(Arc::new(())),
             adds_partition,
             epoch,
             lowest_sequence: sequence,
@@ -106,8 +95,7 @@ impl Verifications {
         let is_next = |begun: &Verification| {
             begun.adds_partition && header.attributes.is_control() && header.producer_epoch == begun.epoch
         };
-        if let Some(begun) = self.get(header.producer_id).filter(|begun| !is_next(begun)) {
-            begun.guard.0.store(!header.attributes.is_control(), Ordering::Relaxed);
+        if self.get(header.producer_id).is_some_and(|begun| !is_next(begun)) {
             self.0.remove(&header.producer_id);
         }
     }

@@ -195,10 +195,6 @@ impl Parking {
         if verdict != ErrorCode::NONE {
             return Some(Err(verdict));
         }
-        // Its own retry may have overtaken it. The producer could then be in its next transaction, with newer offsets.
-        if self.verifying.guard.is_used() {
-            return Some(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
-        }
         let (id, room) = (self.client_id.as_ref(), &ResponseBudget::new(ResponseBudget::BYTES));
         // The permissions to commit were checked before, and nothing else is asked for.
         let client = GroupClient { version, id, host: &self.host, room, permissions: None };

@@ -111,7 +111,7 @@ fn a_commit_that_its_retry_has_overtaken_does_not_join_the_next_transaction() {
     assert_eq!(ended(&node, &end), ErrorCode::NONE);
     assert_eq!(committed(&node, verified(6)), ErrorCode::NONE);
 
-    assert_eq!(committed(&node, original), ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    assert_eq!(committed(&node, original), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert_eq!(ended(&node, &end), ErrorCode::NONE);
     assert_eq!(fetched(&node), (ErrorCode::NONE, 6));
 }
