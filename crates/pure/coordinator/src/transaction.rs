@@ -244,7 +244,7 @@ impl TransactionCoordinator {
                 Outcome::answer(token, Response::Described(self.describe(transactional_id, *room)))
             }
         };
-        if outcome.records.is_empty() && outcome.complete.iter().any(|one| is_final(request, &one.response)) {
+        if outcome.records.is_empty() && outcome.complete.iter().any(|one| needs_leadership(request, &one.response)) {
             outcome.records.push(records::barrier());
         }
         outcome
@@ -277,10 +277,12 @@ impl TransactionCoordinator {
     }
 }
 
-/// Whether a producer gives up for this response, or takes its transaction for ended.
-fn is_final(request: &Request<'_>, response: &Response) -> bool {
+/// Whether this response could mislead a producer if it came from a replaced coordinator. Only a write rules that out.
+fn needs_leadership(request: &Request<'_>, response: &Response) -> bool {
     match (request, response) {
         (Request::End(_), Response::Producer(Ok(_))) => true,
+        // Without an epoch for each transaction, the open one may be an earlier one that the successor has ended.
+        (Request::Add(add), Response::Done(Ok(()))) => add.client_version < 2,
         (Request::Verify(add), Response::Verified(Ok(verified))) => *verified != add.partitions,
         (_, Response::Producer(Err(code)) | Response::Done(Err(code)) | Response::Verified(Err(code))) => {
             use TransactionError::{Fenced, InvalidState, UnknownProducer};

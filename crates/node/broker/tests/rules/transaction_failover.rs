@@ -4,7 +4,7 @@ use protocol::{
     Decode, Encode, ErrorCode,
     api::Request,
     messages::{
-        add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
+        add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic},
         alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         describe_transactions::DescribeTransactionsRequest,
@@ -277,22 +277,37 @@ fn a_coordinator_that_was_replaced_unawares_sends_producers_to_its_successor() {
     }
 }
 
-/// Before version 5, the commit of a transaction looks like a repetition of the last one.
-#[test]
-fn a_coordinator_that_was_replaced_unawares_calls_no_open_transaction_committed() {
-    let (mut cluster, first, others) = with_topic_elsewhere();
-    let producer = init(&mut cluster, first);
-    let add = AddPartitionsToTxnRequest {
+fn add_request(producer: &InitProducerIdResponse) -> AddPartitionsToTxnRequest<'static> {
+    AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: "tx".into(),
         v3_and_below_producer_id: producer.producer_id,
         v3_and_below_producer_epoch: producer.producer_epoch.0,
         v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".into(), partitions: vec![0] }],
         ..AddPartitionsToTxnRequest::default()
-    };
+    }
+}
+
+fn add_result(response: &AddPartitionsToTxnResponse<'_>) -> ErrorCode {
+    response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+}
+
+#[test]
+fn a_replaced_coordinator_does_not_add_a_partition_to_a_transaction_that_has_ended() {
+    let (mut cluster, first, others) = with_topic_elsewhere();
+    let producer = init(&mut cluster, first);
+    patiently(&mut cluster, first, 3, &add_request(&producer), add_result);
+    let second = replace(&mut cluster, first, others);
+    patiently(&mut cluster, second, 4, &commit_request(&producer), |response| response.error_code);
+    assert_eq!(add_result(&cluster.ask(first, 3, &add_request(&producer))), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+}
+
+/// Before version 5, the commit of a transaction looks like a repetition of the last one.
+#[test]
+fn a_coordinator_that_was_replaced_unawares_calls_no_open_transaction_committed() {
+    let (mut cluster, first, others) = with_topic_elsewhere();
+    let producer = init(&mut cluster, first);
     let begin = |cluster: &mut Cluster, at| {
-        patiently(cluster, at, 3, &add, |answer| {
-            answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
-        });
+        patiently(cluster, at, 3, &add_request(&producer), add_result);
         assert_eq!(status(cluster, at), "Ongoing");
     };
     begin(&mut cluster, first);
