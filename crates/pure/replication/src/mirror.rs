@@ -26,12 +26,14 @@ use crate::repair::is_compacted;
 mod batches;
 mod compare;
 mod progress;
+mod successors;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use batches::Batches;
 use compare::Search;
 pub use progress::Progress;
+use successors::SuccessorScan;
 
 const MIN_BACKOFF_MS: u64 = 50;
 const MAX_BACKOFF_MS: u64 = 5_000;
@@ -164,6 +166,7 @@ enum Phase {
     /// The source's high watermark is below the local end. Only a fetch can tell whether its log is shorter, too.
     Beyond(Offset),
     Compare(Search),
+    FindSuccessors(SuccessorScan),
     Copy(Offset),
 }
 
@@ -185,6 +188,8 @@ pub struct Copier {
     mode: Mode,
     phase: Phase,
     doubt: Option<Doubt>,
+    /// A long scan might never end if it began again after each reconnect.
+    interrupted_scan: Option<SuccessorScan>,
     local: Local,
     source_start: Offset,
     is_aligned: bool,
@@ -224,6 +229,7 @@ impl Copier {
             mode,
             phase: Phase::Idle,
             doubt: None,
+            interrupted_scan: None,
             local: Local::default(),
             source_start: Offset::ZERO,
             is_aligned: false,
@@ -248,6 +254,7 @@ impl Copier {
         }
         self.mode = mode;
         self.restart(now);
+        self.interrupted_scan.take_if(|_| !is_same_log);
     }
 
     /// Compares the logs again before anything else is copied.
@@ -258,7 +265,10 @@ impl Copier {
 
     /// The same at a later time, because the local log is not ready.
     pub fn postpone(&mut self, reason: Option<MirrorFault>, until: Monotonic) {
-        (self.phase, self.doubt, self.refresh_at, self.retry_at) = (Phase::Idle, None, None, until);
+        if let Phase::FindSuccessors(scan) = std::mem::replace(&mut self.phase, Phase::Idle) {
+            self.interrupted_scan = Some(scan);
+        }
+        (self.doubt, self.refresh_at, self.retry_at) = (None, None, until);
         self.fault = reason.or(self.fault.take());
     }
 
@@ -301,6 +311,10 @@ impl Copier {
                 return Need::Query(Query::Probe { offset: search.cursor(), bytes: search.bytes() });
             }
             Phase::Compare(search) => search.cursor(),
+            Phase::FindSuccessors(scan) if self.doubt.is_none() => {
+                return Need::Query(Query::Probe { offset: scan.cursor, bytes: successors::PROBE_BYTES });
+            }
+            Phase::FindSuccessors(scan) => scan.cursor,
             Phase::Copy(position) if self.doubt.is_some() => *position,
             Phase::Copy(_) if self.refresh_at.is_some_and(|at| at <= now) => return Need::Refresh,
             Phase::Copy(_) if self.is_congested() => return poll,
@@ -412,9 +426,9 @@ impl Copier {
         // Compacting the records that differed must not end a divergence.
         let has_diverged = self.fault.as_ref().is_some_and(|it| matches!(it.kind, MirrorFaultKind::Diverged { .. }));
         let is_strict = has_diverged || self.mode == Mode::Align && !self.is_aligned;
-        match Search::new(&self.local, self.source_start, shorter, is_strict, log) {
-            Ok(search) => self.resume(search, now),
-            Err(fault) => self.fail_with(log, fault, now),
+        let search = Search::new(&self.local, self.source_start, shorter, is_strict, log);
+        if let Err(fault) = search.and_then(|search| self.resume(search, log, now)) {
+            self.fail_with(log, fault, now);
         }
     }
 
@@ -426,11 +440,26 @@ impl Copier {
         }
     }
 
-    fn resume(&mut self, search: Search, now: Monotonic) {
-        match search.is_done() {
-            true => self.conclude(search.divergence(), now),
-            false => (self.phase, self.doubt) = (Phase::Compare(search), None),
+    fn resume(&mut self, search: Search, log: &dyn LocalLog, now: Monotonic) -> Result<(), MirrorFault> {
+        if !search.is_done() {
+            (self.phase, self.doubt) = (Phase::Compare(search), None);
+        } else if search.divergence().is_none()
+            && self.local.tombstone_retention.is_some()
+            && let Some(scan) = search.successor_scan(log)?
+        {
+            protocol::mark!("mirror.seeks-successors");
+            let interrupted = self.interrupted_scan.take().filter(|it| it.continues(&scan, self.progress.source_end()));
+            (self.phase, self.doubt) = (Phase::FindSuccessors(interrupted.unwrap_or(scan)), None);
+        } else {
+            self.conclude(search.divergence(), now);
         }
+        Ok(())
+    }
+
+    /// Whether the source still has every tombstone that it has received after the local end.
+    fn has_all_tombstones(&self, now: Monotonic) -> bool {
+        self.local.tombstone_retention.is_some_and(|retention| retention >= MIN_TOMBSTONE_RETENTION)
+            && !self.may_have_missed_tombstones(now)
     }
 
     fn conclude(&mut self, divergence: Option<MirrorFault>, now: Monotonic) {
@@ -488,6 +517,8 @@ impl Copier {
             Phase::Beyond(_) => return Err(uncommitted(end)),
             Phase::Compare(search) if end <= search.cursor() => return Err(uncommitted(end)),
             Phase::Compare(search) => search.cursor(),
+            Phase::FindSuccessors(scan) if end < scan.cursor => return Err(uncommitted(end)),
+            Phase::FindSuccessors(scan) => scan.cursor,
             Phase::Copy(position) => *position,
         };
         if let Some(Doubt::LastOffset(known)) = self.doubt {
@@ -500,7 +531,7 @@ impl Copier {
         let batches = Batches::verify(fetched.records, offset, end)?;
         let is_withheld = batches.is_none() && offset < end;
         let is_gap = is_withheld && fetched.records.is_empty() && self.doubt == Some(Doubt::Confirm(end));
-        if is_withheld && !is_gap && (self.doubt.is_some() || matches!(self.phase, Phase::Compare(_))) {
+        if is_withheld && !is_gap && (self.doubt.is_some() || self.position().is_none()) {
             self.doubt = Some(match self.doubt {
                 None => Doubt::Alone,
                 Some(_) if self.local.tombstone_retention.is_some() && fetched.records.is_empty() => {
@@ -514,7 +545,16 @@ impl Copier {
         if let Phase::Compare(search) = &self.phase {
             let mut search = search.clone();
             search.advance(batches.as_ref(), log)?;
-            self.resume(search, now);
+            return self.resume(search, log, now).map(|()| None);
+        }
+        if let Phase::FindSuccessors(scan) = &mut self.phase {
+            let is_done = scan.advance(batches.as_ref(), end)?;
+            let divergence = scan.divergence();
+            let is_inconclusive = scan.has_gaps && !self.has_all_tombstones(now);
+            if is_done || is_inconclusive {
+                self.phase = Phase::Idle;
+                self.conclude(divergence.filter(|_| !is_inconclusive), now);
+            }
             return Ok(None);
         }
         let batches = if is_gap { Some(Batches::filler(end)) } else { batches };

@@ -2,7 +2,7 @@
 //!
 //! The search compares the last few local batches. Logs that have diverged do not converge again, so a match there
 //! vouches for everything before it. After a mismatch it bisects for the last match. Records that only one side has
-//! prove nothing, because the other may have compacted them.
+//! prove nothing [by themselves](super::successors), because the other may have compacted them.
 
 use std::cmp::Ordering;
 
@@ -12,7 +12,7 @@ use protocol::{
     types::Offset,
 };
 
-use super::{Batches, Local, LocalLog, fault};
+use super::{Batches, Local, LocalLog, SuccessorScan, fault};
 
 /// One batch is not enough: a producer may have retried it in the other history, and got the same offset.
 const WINDOW_BATCHES: usize = 8;
@@ -28,7 +28,7 @@ const MIN_PROBE_BYTES: usize = 16 << 10;
 /// Each batch costs a read of the local log.
 const MAX_BATCHES_PER_PROBE: usize = 64;
 
-const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
+pub(super) const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Search {
@@ -39,6 +39,8 @@ pub(super) struct Search {
     /// The current scan started here, and has reached `cursor`.
     from: Offset,
     cursor: Offset,
+    /// Where the first scan, of the last few local batches, started.
+    window_start: Offset,
     is_window: bool,
     bytes: usize,
     has_match: bool,
@@ -75,6 +77,7 @@ impl Search {
             high,
             from,
             cursor: from,
+            window_start: from,
             is_window: true,
             bytes: bytes.max(MIN_PROBE_BYTES),
             has_match: false,
@@ -158,6 +161,15 @@ impl Search {
         (self.cursor, self.is_window) = (self.from, false);
     }
 
+    fn matches_to(&self) -> Offset {
+        if self.has_match { self.low } else { self.local.start.min(self.source_start) }
+    }
+
+    /// The scan for the window's records after the last match, which the source does not have.
+    pub(super) fn successor_scan(&self, log: &dyn LocalLog) -> Result<Option<SuccessorScan>, MirrorFault> {
+        SuccessorScan::new(self.low.max(self.window_start)..self.local.end, self.matches_to(), log)
+    }
+
     /// The result. Removing the local records from its offset on leaves a prefix of the source's log.
     pub(super) fn divergence(&self) -> Option<MirrorFault> {
         let is_unverified = match self.has_match {
@@ -165,7 +177,7 @@ impl Search {
             // An empty log may start after records that were only ever written to the source.
             false => self.local.start.min(self.source_start) < self.local.end,
         };
-        let offset = if self.has_match { self.low } else { self.local.start.min(self.source_start) };
+        let offset = self.matches_to();
         let detail = match () {
             () if self.differs => format!("the log differs from the source's from offset {offset} on"),
             () if self.is_strict && is_unverified => {
@@ -177,7 +189,7 @@ impl Search {
     }
 }
 
-fn parse(bytes: &[u8]) -> Result<RecordBatch<'_>, MirrorFault> {
+pub(super) fn parse(bytes: &[u8]) -> Result<RecordBatch<'_>, MirrorFault> {
     let detail = "the local log has a message format older than 2, which cannot be compared";
     RecordBatch::new(bytes).ok_or_else(|| fault(MirrorFaultKind::Unsupported, detail))
 }

@@ -396,3 +396,71 @@ fn a_divergence_remains_after_the_source_has_compacted_it() {
     }
     assert_eq!(world.ours, log(1));
 }
+
+/// A log with one record per batch, each with a key, and whether it is a tombstone.
+fn keyed(records: &[(u8, bool)], is_kept: impl Fn(usize) -> bool) -> Log {
+    let batch = |(offset, (key, is_tombstone)): (usize, &(u8, bool))| {
+        let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset as i64));
+        batch.append(Timestamp(0), Some(&[*key]), (!is_tombstone).then_some(b"value"), &[]);
+        is_kept(offset).then(|| batch.build())
+    };
+    let batches = records.iter().enumerate().filter_map(batch).collect();
+    Log { start: Offset::ZERO, end: Offset(records.len() as i64), batches }
+}
+
+fn has_successor(records: &[(u8, bool)], offset: usize) -> bool {
+    records[offset + 1..].iter().any(|(key, _)| *key == records[offset].0)
+}
+
+#[test]
+fn a_loss_is_found_although_the_source_has_compacted_the_replacements() {
+    for (later, idle) in (0..10).flat_map(|later| [(later, Duration::ZERO), (later, 2 * DAY)]) {
+        let theirs = Vec::from_iter([1, 2, 2].into_iter().chain(10..10 + later).map(|key| (key, false)));
+        let source = keyed(&theirs, |offset| !has_successor(&theirs, offset));
+        let mut world = World::new(Mode::Copy, keyed(&[(1, false), (3, false)], |_| true), source).compacted();
+        world.local.idle = idle;
+        world.fails(diverged(1));
+        world.ours.truncate(Offset(1));
+        world.local.idle = Duration::ZERO;
+        world.copies_everything();
+    }
+}
+
+#[test]
+fn the_scan_for_successors_continues_after_an_interruption() {
+    let records = Vec::from_iter((0..100).chain([1]).map(|key| (key, false)));
+    let mut world = World::new(Mode::Copy, keyed(&records[..2], |_| true), keyed(&records, |at| at != 1)).compacted();
+    (world.hole, world.batches_per_response) = (90..91, 1);
+    world.fails(MirrorFaultKind::Unreachable);
+    assert!(world.queries < 2 * 90, "three attempts took {} queries", world.queries);
+    world.hole = 0..0;
+    assert!((0..1000).any(|_| world.resume().is_none()));
+    assert_eq!(world.ours.end, world.source.end);
+}
+
+#[test]
+fn a_key_whose_tombstone_may_have_expired_is_no_divergence() {
+    let records = [(1, false), (2, false), (2, true), (3, false)];
+    let cases = [(DAY, 2 * DAY, Some(MirrorFaultKind::MissedCompaction)), (Duration::ZERO, Duration::ZERO, None)];
+    for (retention, idle, expected) in cases {
+        let mut world = World::new(Mode::Copy, keyed(&records[..2], |_| true), keyed(&records, |at| at % 3 == 0));
+        (world.local.tombstone_retention, world.local.idle) = (Some(retention), idle);
+        assert_eq!(world.run(), expected);
+    }
+}
+
+proptest! {
+    #[test]
+    fn compaction_by_key_is_not_divergence(
+        records in prop::collection::vec((0..6_u8, prop::bool::weighted(0.2)), 1..40),
+        [copied, cleaned, deleted] in any::<[prop::sample::Index; 3]>(),
+    ) {
+        let [copied, cleaned, deleted] = [copied, cleaned, deleted].map(|index| index.index(records.len() + 1));
+        let is_obsolete = |offset: usize| has_successor(&records, offset) || records[offset].1 && offset < copied;
+        let source = keyed(&records, |offset| offset >= cleaned || !is_obsolete(offset));
+        let source = source.starting_at(Offset(deleted.saturating_sub(10) as i64));
+        let mut world = World::new(Mode::Copy, keyed(&records[..copied], |_| true), source).compacted();
+        prop_assert_eq!(world.run(), None);
+        prop_assert_eq!(world.ours.end, world.source.end);
+    }
+}
