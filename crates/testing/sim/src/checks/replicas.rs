@@ -20,7 +20,6 @@ use crate::{
     history::{Records, Seen},
     host::{Host, Look, host_of},
     plan::Death,
-    wires::WIRE_NS,
     world::World,
 };
 
@@ -119,8 +118,8 @@ impl World {
                 log.may_have_duplicates |= log.losses > 0 && start < end && seen.local_start == end;
             }
             if self.history.topics[i].allows_unclean_elections {
-                let until_ns = self.has_replaced_leader(id, p).then_some(self.time_ns + WIRE_NS);
-                self.history.topics[i].partitions[p].track_fork(self.time_ns, until_ns);
+                let has_replaced_leader = self.has_replaced_leader(id, p);
+                self.history.topics[i].partitions[p].track_fork(self.time_ns, has_replaced_leader);
             }
         }
         Ok(())

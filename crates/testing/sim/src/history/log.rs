@@ -3,6 +3,7 @@
 use protocol::{sorted::SortedMap, types::LeaderEpoch};
 
 use super::Records;
+use crate::wires::WIRE_NS;
 
 /// What a record must survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,11 +108,14 @@ impl PartitionLog {
         self.forked_until_ns.is_some()
     }
 
-    /// `until_ns`: when the responses arrive that a replaced leader sends now, if there is one.
-    pub(crate) fn track_fork(&mut self, now_ns: u64, until_ns: Option<u64>) {
+    /// A fork lasts until the last responses of the replaced leader have arrived.
+    pub(crate) fn track_fork(&mut self, now_ns: u64, has_replaced_leader: bool) {
         // A client that changes from one leader to the other finds records missing.
-        self.losses += u32::from(self.is_forked() || until_ns.is_some());
-        self.forked_until_ns = until_ns.or(self.forked_until_ns.filter(|until_ns| *until_ns >= now_ns));
+        self.losses += u32::from(self.is_forked() || has_replaced_leader);
+        self.forked_until_ns = match has_replaced_leader {
+            true => Some(u64::MAX),
+            false => self.forked_until_ns.filter(|until_ns| *until_ns >= now_ns).min(Some(now_ns + WIRE_NS)),
+        };
     }
 
     /// Allows the loss of the records that only other hosts had in sync.
