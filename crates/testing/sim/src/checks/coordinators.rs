@@ -152,7 +152,23 @@ impl Coordinators {
     }
 }
 
+fn are_readable<C: CoordinatorKind>(coordinators: &CoordinatorRuntime<C>) -> bool {
+    let mut are_readable = true;
+    coordinators.each(|partition, _, _| are_readable &= coordinators.shadow(partition, None).is_ok());
+    are_readable
+}
+
 impl World {
+    pub(crate) fn are_coordinator_logs_readable(&self) -> bool {
+        let mut all = self.hosts.iter().filter_map(|host| Some(&host.node.as_ref()?.coordinators));
+        !self.history.ledger.was_corrupted
+            || all.all(|it| {
+                are_readable(&it.groups.runtime)
+                    && are_readable(&it.transactions.runtime)
+                    && are_readable(&it.share_state)
+            })
+    }
+
     /// Includes the logs that were corrupted. Only a discard may remove records whose state a coordinator keeps.
     pub(crate) fn check_repaired_coordinators(&mut self) -> Result<(), String> {
         let topics = (0..self.replicas.len()).map(|log| self.topic_of(log));

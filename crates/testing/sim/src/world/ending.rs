@@ -25,6 +25,7 @@ impl World {
             self.replace_auditors();
         }
         self.await_recovery()?;
+        self.await_coordinator_logs()?;
         self.check_repaired_coordinators().or_fail(Check::Coordinators)?;
         self.fetch_all_offsets()?;
         for death in self.plan.final_crashes.clone() {
@@ -38,6 +39,15 @@ impl World {
         self.read_all_again()?;
         self.check_backlog()?;
         self.history.verdict()
+    }
+
+    /// A segment that has lost only superseded records looks compacted, so it can still be waiting for the scrubber.
+    fn await_coordinator_logs(&mut self) -> Result<(), Violation> {
+        let until = self.time_ns + RECOVERY_NS;
+        while self.time_ns < until && !self.are_coordinator_logs_readable() {
+            self.await_recovery()?;
+        }
+        Ok(())
     }
 
     fn restart_all(&mut self, death: Death) -> Result<(), Violation> {
