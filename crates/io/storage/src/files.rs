@@ -20,6 +20,8 @@ pub const REMOTE_SCRUB: &str = "milena.remote-scrub";
 pub const COMMITTED: &str = "milena.committed";
 /// How far the metadata log is synced.
 pub const SYNCED: &str = "milena.synced";
+/// The name of [`SYNCED`] while a full disk prevents its updates.
+pub const SYNCED_OUTDATED: &str = "milena.synced-outdated";
 /// The controller may have forgotten votes or records.
 pub const RECOVERING: &str = "milena.recovering";
 /// The controller must not found a cluster.
@@ -67,6 +69,7 @@ pub const IN_LOG: &[(&str, Access)] = &[
     (active_index::FILE_NAME, Access::Write),
     (COMMITTED, Access::Write),
     (SYNCED, Access::Write),
+    (SYNCED_OUTDATED, Access::Read),
     (RECOVERING, Access::Write),
     (REFUSED, Access::Read),
     (VOTERS, Access::Read),

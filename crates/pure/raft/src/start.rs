@@ -72,6 +72,8 @@ pub struct DurableState {
     /// `quorum-state`.
     pub election: Stored<ElectionState>,
     pub synced: Stored<SyncMark>,
+    /// The last mark before a full disk stopped the updates. Its end no longer holds.
+    pub outdated_mark: Option<SyncMark>,
     /// The last high watermark that was saved. An operator deletes this file to accept a loss.
     pub committed: Stored<LogEnd>,
     /// From Kafka's checkpoint, which may be a minute old, or belong to a log that a backup has replaced.
@@ -202,8 +204,10 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
 
     let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
     let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
-    // A full disk removes the sync mark. The rest of the log then shows the other voters, or else only the config does.
-    let suggests_peers = disk.has_salvaged_voters || is_empty && config.bootstrap_servers > 1;
+    // Without a sync mark, an earlier one or the rest of the log shows the other voters, or else only the config does.
+    let suggests_peers = disk.outdated_mark.is_some_and(|mark| mark.has_other_voters)
+        || disk.has_salvaged_voters
+        || is_empty && config.bootstrap_servers > 1;
     let had_peers = disk.synced.valid().map_or(suggests_peers, |mark| mark.has_other_voters);
     let has_lost_voters =
         names_only_itself && former_end.is_some() && disk.static_voters == StaticVoters::Unchanged && had_peers;

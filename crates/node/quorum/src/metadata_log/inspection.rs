@@ -66,6 +66,7 @@ impl Inspection {
         let mut state = DurableState {
             election: election.map_or(Stored::Absent, |parsed| parsed.map_or(Stored::Corrupt, Stored::Valid)),
             synced: marks::read_mark(disk, &dir.join(files::SYNCED), sync_mark::parse)?,
+            outdated_mark: marks::read_mark(disk, &dir.join(files::SYNCED_OUTDATED), sync_mark::parse)?.valid(),
             committed: marks::read_committed(disk, &dir)?,
             recovery_point: log_dir.checkpoint(Checkpoint::RecoveryPoint, &partition()),
             was_refused: marks::exists(disk, &dir, files::REFUSED)?,

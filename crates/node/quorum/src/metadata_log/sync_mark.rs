@@ -63,7 +63,22 @@ impl SyncMarkFile {
             }
         }
         self.written = Some((file, mark));
+        if old.is_none() && marks::exists(disk, &self.dir, files::SYNCED_OUTDATED)? {
+            marks::remove(disk, &self.dir, files::SYNCED_OUTDATED)?;
+        }
         Ok(())
+    }
+
+    /// Withdraws a mark that cannot be updated. Under its other name, it still shows that there are other voters.
+    fn set_aside(&self, disk: &dyn Disk) -> Result<(), DiskError> {
+        let _waiting = wait_in_shortage();
+        let path = self.dir.join(files::SYNCED);
+        // A failed attempt to create the file again must not replace the last mark.
+        let is_valid = marks::read_mark(disk, &path, parse)?.valid().is_some();
+        if is_valid && disk.rename(&path, &self.dir.join(files::SYNCED_OUTDATED)).is_ok() {
+            return disk.sync_dir(&self.dir);
+        }
+        marks::remove(disk, &self.dir, files::SYNCED)
     }
 
     /// Writes the last mark again by path, in case the file was deleted or corrupted.
@@ -100,7 +115,7 @@ impl Quorum {
     pub(super) fn write_sync_mark(&self, exchange: &mut Exchange, mark: SyncMark) -> Result<(), AppendFailed> {
         let written = match exchange.sync_mark.write(&*self.disk, mark) {
             // A full disk must not stop the node, and without a mark the next start assumes the worst.
-            Err(error) if error.is_full() => marks::remove(&*self.disk, &self.dir, files::SYNCED),
+            Err(error) if error.is_full() => exchange.sync_mark.set_aside(&*self.disk),
             written => written,
         };
         written.map_err(|error| AppendFailed::broken(&error))
