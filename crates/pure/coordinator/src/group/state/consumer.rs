@@ -58,7 +58,9 @@ pub(in crate::group) struct ConsumerGroup {
     /// Whether there is a record of type 4, which Kafka no longer writes.
     pub has_partition_metadata: bool,
     /// The member that has a partition, or still has to give it up.
-    owners: SharedMap<(Uuid, i32), Arc<str>>,
+    ///
+    /// While a compacted log is replayed, a partition can have several, because the record that released it is gone.
+    owners: SharedMap<(Uuid, i32), Vec<Arc<str>>>,
     /// The member with each instance id.
     instances: SharedMap<Arc<str>, Arc<str>>,
     /// How many members and patterns want each topic.
@@ -343,7 +345,7 @@ impl ConsumerGroup {
 
     /// The member that has a partition, or still has to give it up.
     pub(in crate::group) fn owner(&self, partition: &(Uuid, i32)) -> Option<&Arc<str>> {
-        self.owners.get(partition)
+        self.owners.get(partition)?.last()
     }
 
     /// How many members and patterns want each topic.
@@ -413,7 +415,7 @@ impl ConsumerGroup {
             want(&mut self.counts.supporting, classic.protocols.distinct_names());
         }
         for partition in member.assigned.keys().chain(member.revoked.keys()) {
-            self.owners.insert(*partition, Arc::clone(id));
+            self.owners.get_or_insert_with(*partition, || Vec::with_capacity(1)).push(Arc::clone(id));
         }
         if let Some(instance) = &member.instance_id {
             self.instances.insert(Arc::clone(instance), Arc::clone(id));
@@ -448,7 +450,9 @@ impl ConsumerGroup {
             self.instances.remove(instance);
         }
         for partition in member.assigned.keys().chain(member.revoked.keys()) {
-            if self.owners.get(partition) == Some(&member.id) {
+            let Some(owners) = self.owners.get_mut(partition) else { continue };
+            owners.retain(|owner| *owner != member.id);
+            if owners.is_empty() {
                 self.owners.remove(partition);
             }
         }
@@ -481,6 +485,26 @@ fn forget<'a>(wanted: &mut SortedMap<Arc<str>, usize>, names: impl Iterator<Item
             if *count == 0 {
                 wanted.remove(name);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_member_with_a_partition_owns_it_in_any_order_of_replay() {
+        let (partition, ids) = ((Uuid::ONE, 0), ["a", "b"].map(Arc::<str>::from));
+        for (stale, current) in [(&ids[0], &ids[1]), (&ids[1], &ids[0])] {
+            let mut group = ConsumerGroup::default();
+            for id in &ids {
+                group.update(id, |member| member.assigned = Arc::new(Owned::from([(partition, 1)])));
+            }
+            group.update(stale, |member| member.assigned = Arc::default());
+            assert_eq!(group.owner(&partition), Some(current));
+            group.remove(current);
+            assert_eq!(group.owner(&partition), None);
         }
     }
 }
