@@ -58,8 +58,9 @@ pub(super) fn partitions_join_what_is_open_or_begin_the_next_transaction() {
             let (mut bench, producer) = in_state(status, version);
             let records = bench.log.len();
             assert_eq!((bench.add(producer, version), bench.status()), (then, now), "{status:?}");
-            let is_new = status != Ongoing && then.is_ok();
-            assert_eq!(bench.log.len() - records, usize::from(is_new), "what is in already is not written again");
+            // Before version 2, only a write shows that the open transaction is still the current one.
+            let writes = then.is_ok() && (status != Ongoing || version < 2);
+            assert_eq!(bench.log.len() - records, usize::from(writes), "{status:?}, version {version}");
         }
     }
 }
