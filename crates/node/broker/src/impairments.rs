@@ -12,8 +12,8 @@
 //! moved. It then closes a connection at its first request for data, so that the client turns to another broker.
 //!
 //! The partitions in its healthy directories may not have moved yet. During a *handover*, which lasts one session, it
-//! therefore still serves followers and writes with acks=all. Those cannot succeed once the followers have a new leader,
-//! and their connections are then closed within a fraction of a second.
+//! therefore still serves followers and writes with acks=all. Those cannot succeed once the followers have a new
+//! leader, and their connections are then closed within a fraction of a second.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
