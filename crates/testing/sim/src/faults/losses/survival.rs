@@ -8,7 +8,7 @@
 //! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
 //! committed metadata, and if its second vote in an epoch cannot elect a second leader.
 
-use metadata::Image;
+use metadata::{Image, topic_name::REMOTE_LOG_METADATA};
 use protocol::types::{BrokerId, Uuid};
 
 use crate::{disks::Logs, host::host_of, world::World};
@@ -34,6 +34,10 @@ pub(super) struct DiskLoss<'a> {
 impl<'a> DiskLoss<'a> {
     pub(super) fn new(world: &'a World, host: usize) -> Option<Self> {
         let (image, hosts) = (world.checks.newest_image()?, world.hosts.iter().enumerate());
+        // A restore writes logs before any node has the metadata that would show which of them are the only copies.
+        if world.history.is_restored && image.topics.by_name(REMOTE_LOG_METADATA).is_none() {
+            return None;
+        }
         let durable = hosts.map(|(other, one)| if other == host { one.logs(image) } else { one.synced_logs(image) });
         let logs = world.hosts.iter().map(|one| one.logs(image)).collect();
         Some(Self { world, image, host, logs, durable: durable.collect() })
