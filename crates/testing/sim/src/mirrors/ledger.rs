@@ -147,6 +147,14 @@ impl Ledger {
         &self.partitions[partition].sides[side].current
     }
 
+    /// A leader applies retention until it learns that it was replaced, and a mirror cannot know that sooner.
+    pub(super) fn note_replaced_start(&mut self, side: Side, partition: usize, start: i64) {
+        if self.scenario.cleanup == Cleanup::Retention {
+            let max_start = &mut self.partitions[partition].sides[side].max_start;
+            *max_start = start.max(*max_start);
+        }
+    }
+
     /// Notes a cluster's newest `milena.mirror`.
     pub(super) fn set_state(&mut self, side: Side, state: Option<TopicState>) {
         self.states[side] = state;

@@ -94,6 +94,9 @@ impl Regions {
         let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
         // The committed records are those of the newest leader, and only fit its log start.
         let is_replaced = committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch()));
+        if is_replaced {
+            self.ledger.note_replaced_start(side, partition, leader.log_start().0);
+        }
         let term = Term {
             side,
             partition,
