@@ -156,14 +156,23 @@ fn a_write_that_hangs_does_not_delay_the_other_log_directories() {
 }
 
 #[test]
-fn each_log_directory_of_a_leader_gets_its_own_link() {
-    let mut cluster = cluster(2, &[("log.dirs", "/disk-0,/disk-1")]);
-    // The leader's unreplicated partition shifts its placement, so that all four pairs of directories occur.
-    create(&mut cluster, "first", &[vec![1, 2], vec![1, 2]]);
-    create(&mut cluster, "unreplicated", &[vec![1]]);
-    create(&mut cluster, "third", &[vec![1, 2]]);
-    create(&mut cluster, "fourth", &[vec![1, 2]]);
-    cluster.until("the follower has four links", |cluster| cluster.node(1).replicas.fetchers.fetches().len() == 4);
+fn each_pair_of_log_directories_gets_its_own_link_within_the_connection_limits() {
+    let limits = [
+        (("max.connections.per.ip", "48"), 4),
+        (("max.connections.per.ip", "24"), 2),
+        (("max.connections.per.ip", "10"), 1),
+        (("listener.name.plaintext.max.connections", "24"), 2),
+    ];
+    for (limit, links) in limits {
+        let mut cluster = cluster(2, &[("log.dirs", "/disk-0,/disk-1"), limit]);
+        // The leader's unreplicated partition shifts its placement, so that all four pairs of directories occur.
+        create(&mut cluster, "first", &[vec![1, 2], vec![1, 2]]);
+        create(&mut cluster, "unreplicated", &[vec![1]]);
+        create(&mut cluster, "third", &[vec![1, 2]]);
+        create(&mut cluster, "fourth", &[vec![1, 2]]);
+        cluster.pass(2000);
+        assert_eq!(cluster.node(1).replicas.fetchers.fetches().len(), links, "{limit:?}");
+    }
 }
 
 /// Visited entries and allocated bytes.

@@ -1,15 +1,23 @@
 //! The settings for fetching from leaders.
 
+use std::net::{IpAddr, Ipv4Addr};
+
 use metadata::Image;
 use protocol::{backoff::ExponentialBackoff, types::Monotonic};
 use replication::follower::fetch_size::{FetchSize, Limit};
 
-use super::FetchFanout;
+use super::{FetchFanout, LinkId};
 use crate::ReplicaManager;
 
 /// The first pause after a disagreement about who leads. Each further pause is twice as long, up to
 /// `replica.fetch.backoff.ms`.
 const FIRST_PAUSE_MS: u64 = 10;
+
+/// A link may exist in every kind. Half of a connection limit is left for other requests and for clients.
+const CONNECTIONS_PER_LINK: usize = 2 * LinkId::KINDS;
+
+/// An address without an override of `max.connections.per.ip`.
+const ANY_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// The broker's settings for fetching from leaders.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +25,7 @@ pub(crate) struct FetcherConfig {
     pub fanout: FetchFanout,
     /// How many responses for reassignments a lane may write at once, and about as many for busy replicas.
     pub writers: usize,
-    /// The size of a link's first fetch: `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
+    /// `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
     pub fetch_size: FetchSize,
     /// How many bytes the leader waits for: `replica.fetch.min.bytes`.
     pub min_bytes: i32,
@@ -43,7 +51,14 @@ impl ReplicaManager {
         let layers = self.metadata_cache.config_layers(image);
         let positive = |name| layers.int(name).max(1) as usize;
         let responses_max = self.config.machine.request_bytes() as usize / positive("replica.fetch.response.max.bytes");
-        FetchFanout::new(positive("num.replica.fetchers"), leaders(image), self.config.log_dirs.len(), responses_max)
+        // The leaders' limits are unknown, but brokers normally have the same configs.
+        let limits = self.metadata_cache.connections_max(&self.config.inter_broker_listener_name, ANY_ADDRESS);
+        let leaders = leaders(image);
+        // The broker-wide limit exempts the inter-broker listener, unless that is the only one.
+        let total = if self.config.listeners.len() == 1 { limits.total } else { usize::MAX };
+        let connections_max = total.min(limits.of_listener).min(limits.of_address.saturating_mul(leaders));
+        let links_max = responses_max.min(connections_max / CONNECTIONS_PER_LINK);
+        FetchFanout::new(positive("num.replica.fetchers"), leaders, self.config.log_dirs.len(), links_max)
     }
 }
 

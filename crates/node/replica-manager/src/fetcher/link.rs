@@ -26,7 +26,11 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
-use replication::follower::{Position, fetch_size::Response, session::FetchSession};
+use replication::follower::{
+    Position,
+    fetch_size::{FetchSize, Response},
+    session::FetchSession,
+};
 use server_common::{
     Cause, Destination, NoResponse, Operation, Outbox, PendingResponse, Purpose, RawResponse, RequestSlot,
 };
@@ -75,6 +79,13 @@ pub(super) struct LinkContext<'a> {
     /// Wakes the link.
     pub(super) waker: &'a Waker,
     pub(super) now: Now,
+}
+
+impl LinkContext<'_> {
+    fn initial_size(&self, leader: BrokerId) -> FetchSize {
+        let leader_dirs = self.replicas.metadata_cache.image().cluster.broker(leader).map_or(1, |it| it.log_dirs.len());
+        self.settings.fetch_size.shared_by(self.settings.fanout.links_per_fetcher(leader_dirs))
+    }
 }
 
 /// The request in progress.
@@ -260,7 +271,7 @@ impl Link {
             self.slot.send(request, Request::LocalStarts(asked));
         } else if !self.session.is_empty() {
             let replica = around.replicas.metadata_cache.broker_id();
-            let size = self.sizing.as_ref().map_or(around.settings.fetch_size, Sizing::size);
+            let size = self.sizing.as_ref().map_or_else(|| around.initial_size(self.leader), Sizing::size);
             let request = messages::fetch(self.session.request(), replica, around.broker_epoch, size, &around.settings);
             let asked = around.outbox.send(self.destination, request, around.settings.deadline(now));
             self.slot.send(asked, Request::Fetch(now));
@@ -387,9 +398,9 @@ impl Link {
             around.replicas.apply_effects(partition, effects);
             self.note(key, asked, fetched, around);
         }
-        let LinkContext { replicas, settings, .. } = around;
-        let sizing =
-            self.sizing.get_or_insert_with(|| Sizing::new(settings.fetch_size, &replicas.fetchers.extra_bytes));
+        let replicas = around.replicas;
+        let initial = || Sizing::new(around.initial_size(self.leader), &replicas.fetchers.extra_bytes);
+        let sizing = self.sizing.get_or_insert_with(initial);
         sizing.adapt(&received, replicas.config.machine.extra_fetch_bytes());
         Ok(())
     }

@@ -28,11 +28,16 @@ pub struct FetchFanout {
 }
 
 impl FetchFanout {
-    /// There is memory for `responses_max` full responses. While the node catches up, each link may hold one.
-    pub(super) fn new(fetchers: usize, leaders: usize, dirs: usize, responses_max: usize) -> Self {
-        let links = (LINKS_MAX.min(responses_max) / (leaders * fetchers)).max(1);
+    /// Memory and connection limits allow `links_max` links of each kind, to all leaders together.
+    pub(super) fn new(fetchers: usize, leaders: usize, dirs: usize, links_max: usize) -> Self {
+        let links = (LINKS_MAX.min(links_max) / (leaders * fetchers)).max(1);
         let lanes = dirs.clamp(1, links);
         Self { fetchers, lanes, leader_dirs: links / lanes }
+    }
+
+    /// How many links of one kind a fetcher may have to a leader with this many log directories.
+    pub(super) fn links_per_fetcher(self, leader_dirs: usize) -> usize {
+        self.lanes * leader_dirs.clamp(1, self.leader_dirs)
     }
 }
 
@@ -54,7 +59,7 @@ pub(super) struct LinkId {
 
 impl LinkId {
     /// How many kinds of links there are: with and without syncs, for each [`Load`].
-    const KINDS: usize = 6;
+    pub(super) const KINDS: usize = 6;
 
     pub(super) fn of(source: FetchSource, partition: i32, fanout: FetchFanout) -> Self {
         let fetcher = partition as usize % fanout.fetchers;

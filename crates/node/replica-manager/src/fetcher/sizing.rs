@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use replication::follower::fetch_size::{FetchSize, Response};
 
-/// The bytes by which the response limits of all links exceed the configured one.
+/// The bytes by which the response limits of all links exceed their initial ones.
 pub(super) type ExtraBytes = Arc<Mutex<usize>>;
 
 /// The fetch size of one link. Dropping it returns its share of the memory.
@@ -16,8 +16,8 @@ pub(super) struct Sizing {
 }
 
 impl Sizing {
-    pub(super) fn new(configured: FetchSize, in_use: &ExtraBytes) -> Self {
-        Self { size: configured, in_use: Arc::clone(in_use) }
+    pub(super) fn new(initial: FetchSize, in_use: &ExtraBytes) -> Self {
+        Self { size: initial, in_use: Arc::clone(in_use) }
     }
 
     pub(super) fn size(&self) -> FetchSize {

@@ -2,10 +2,13 @@
 //!
 //! A connection has one request in flight, so it carries at most one response per round trip: with 1 MiB per partition
 //! and 70 ms, that is 15 MB/s. The limits therefore double while responses are full, and halve once they are mostly
-//! empty. They never fall below the configured sizes.
+//! empty. They never fall below their initial sizes.
 //!
 //! They do not grow on a fast network, where larger responses only add latency, nor once responses take so long that
 //! the follower could time out or leave the ISR.
+//!
+//! Connections that only keep log directories apart [share](FetchSize::shared_by) the configured response size. Each
+//! starts with its share, and can grow to the whole size on a fast network too.
 //!
 //! Pure: no IO, no clock, no randomness.
 
@@ -14,7 +17,10 @@ use std::time::Duration;
 /// Below the default of the leader's `fetch.max.bytes`, which is 55 MiB.
 const BYTES_MAX: usize = 48 << 20;
 
-/// Limits grow only after a round trip of at least this long.
+/// The smallest share of a response. A leader returns a larger first batch regardless.
+const SHARE_MIN: usize = 1 << 20;
+
+/// Limits grow beyond the configured sizes only after a round trip of at least this long.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(5);
 
 /// Limits shrink after a longer round trip, and grow only after one of at most half as long.
@@ -55,24 +61,25 @@ pub struct FetchSize {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Window {
     configured: Limit,
+    /// The configured size, or a share of it.
+    initial: usize,
     bytes: usize,
 }
 
 impl Window {
     fn adapt(&mut self, received: usize, round_trip: Duration, ceiling: usize) {
-        if self.configured.is_fixed {
-            return;
-        }
         // Only whole batches count, so a full response may be little more than half of its limit.
         let is_full = received > self.bytes / 2;
         let wanted = if round_trip > ROUND_TRIP_MAX || received < self.bytes / 8 {
             self.bytes / 2
-        } else if is_full && (ROUND_TRIP_MIN..=ROUND_TRIP_MAX / 2).contains(&round_trip) {
+        } else if is_full && round_trip <= ROUND_TRIP_MAX / 2 {
             self.bytes.saturating_mul(2)
         } else {
             self.bytes
         };
-        self.bytes = wanted.min(ceiling).max(self.configured.bytes);
+        let may_exceed = !self.configured.is_fixed && round_trip >= ROUND_TRIP_MIN;
+        let ceiling = if may_exceed { ceiling } else { ceiling.min(self.configured.bytes.max(self.bytes)) };
+        self.bytes = wanted.min(ceiling).max(self.initial);
     }
 }
 
@@ -80,8 +87,17 @@ impl FetchSize {
     /// Starts at `replica.fetch.max.bytes` and `replica.fetch.response.max.bytes`.
     #[must_use]
     pub fn new(partition: Limit, response: Limit) -> Self {
-        let window = |configured: Limit| Window { configured, bytes: configured.bytes };
+        let window = |configured: Limit| Window { configured, initial: configured.bytes, bytes: configured.bytes };
         Self { partition: window(partition), response: window(response) }
+    }
+
+    /// The initial size for one of `connections` that replace a single one. If each requested the whole size, a lagging
+    /// follower would need that much more memory, and all responses could time out on a slow network.
+    #[must_use]
+    pub fn shared_by(self, connections: usize) -> Self {
+        let whole = self.response.configured.bytes;
+        let share = (whole / connections).max(SHARE_MIN).min(whole);
+        Self { response: Window { initial: share, bytes: share, ..self.response }, ..self }
     }
 
     /// The limit for each partition.
@@ -96,16 +112,16 @@ impl FetchSize {
         self.response.bytes
     }
 
-    /// How much more memory a response may take than is configured.
+    /// How much more memory a response may take than at first.
     #[must_use]
     pub fn extra_bytes(&self) -> usize {
-        self.response.bytes - self.response.configured.bytes
+        self.response.bytes - self.response.initial
     }
 
     /// Sets the limits for the next fetch, with at most `extra_max` [extra bytes](Self::extra_bytes).
     pub fn adapt(&mut self, last: &Response, extra_max: usize) {
         let throttled = last.throttle.map_or(usize::MAX, |rate| rate / THROTTLED_RESPONSES_PER_SECOND);
-        let ceiling = BYTES_MAX.min(throttled).min(self.response.configured.bytes.saturating_add(extra_max));
+        let ceiling = BYTES_MAX.min(throttled).min(self.response.initial.saturating_add(extra_max));
         self.response.adapt(last.bytes, last.round_trip, ceiling);
         self.partition.adapt(last.partition_bytes, last.round_trip, ceiling.min(self.response.bytes));
         assert!(self.extra_bytes() <= extra_max, "{self:?} exceeds {extra_max} extra bytes");
@@ -168,6 +184,20 @@ mod tests {
         assert_eq!(largest(Network { throttle: Some(1), ..DISTANT }), 1);
         assert_eq!(largest(Network { latency_ms: 0, ..DISTANT }), 1);
         assert_eq!(largest(Network { bytes_per_ms: 4096, ..DISTANT }), 2);
+    }
+
+    #[test]
+    fn a_share_grows_to_the_whole_size_only_if_the_network_and_memory_allow() {
+        let near = Network { partitions: 100, latency_ms: 0, bytes_per_ms: 100 * MIB, ..DISTANT };
+        for is_fixed in [false, true] {
+            let largest = |network| copy(&mut size(is_fixed, is_fixed).shared_by(24), network).1;
+            assert_eq!(largest(near), 10);
+            assert_eq!(largest(Network { extra_max: 2 * MIB, ..near }), 3);
+            assert_eq!(largest(Network { bytes_per_ms: 1024, ..near }), 1);
+            assert_eq!(largest(Network { latency_ms: 70, ..near }), if is_fixed { 10 } else { 48 });
+        }
+        let large = Limit { bytes: 10 * MIB, is_fixed: true };
+        assert_eq!(FetchSize::new(large, large).shared_by(24).response_bytes(), MIB);
     }
 
     #[test]

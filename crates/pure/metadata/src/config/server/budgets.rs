@@ -42,7 +42,7 @@ impl Machine {
         (self.memory_bytes / 8).clamp(128 * MIB, 512 * MIB * self.cores.div_ceil(8).max(1) as u64)
     }
 
-    /// The memory by which all replica fetches together may exceed `replica.fetch.response.max.bytes`.
+    /// The memory by which all replica fetches together may exceed their initial sizes.
     #[must_use]
     pub fn extra_fetch_bytes(self) -> usize {
         usize::try_from((self.memory_bytes / 32).min(1024 * MIB)).unwrap_or(usize::MAX)
