@@ -39,7 +39,7 @@ pub(crate) struct ImpairmentChecker {
     dirs: Vec<Detector>,
     peers: Peers,
     workers: StuckWorkers,
-    /// Set while the directory of the metadata log is impaired, and another one is not.
+    /// Set while the directory of the metadata log is impaired, so that it runs only once.
     handover: Option<Handover>,
 }
 
@@ -132,11 +132,11 @@ impl ImpairmentChecker {
 
     fn update_handover(&mut self, node: &Node, now: Monotonic) {
         let dirs = &node.replicas.dirs;
-        let is_needed = dirs.metadata().is_impaired() && dirs.online().any(|dir| !dir.is_impaired());
         let until = now.plus_ms(node.config.quorum.broker_session_timeout_ms);
-        self.handover =
-            is_needed.then(|| self.handover.take().unwrap_or(Handover { until, workers: StuckWorkers::default() }));
-        let is_running = self.handover.as_ref().is_some_and(|handover| now < handover.until);
+        let handover = || self.handover.take().unwrap_or(Handover { until, workers: StuckWorkers::default() });
+        self.handover = dirs.metadata().is_impaired().then(handover);
+        let is_running = self.handover.as_ref().is_some_and(|handover| now < handover.until)
+            && dirs.online().any(|dir| !dir.is_impaired());
         node.impairments.is_handing_over.store(is_running, Ordering::Relaxed);
     }
 

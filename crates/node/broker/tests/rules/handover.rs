@@ -58,3 +58,20 @@ fn only_replicated_writes_continue_and_only_for_one_session() {
     cluster.pass(node.config.quorum.broker_session_timeout_ms + 1000);
     assert!(is_turned_away(&cluster, at, -1));
 }
+
+#[test]
+fn a_directory_that_recovers_after_the_failover_starts_no_handover() {
+    let mut cluster = Cluster::new(3, &[("log.dirs", "/disk-0,/disk-1")]);
+    cluster.until("all brokers are active", is_agreed);
+    let node = cluster.node((cluster.controller().expect("there is one") + 1) % 3).clone();
+    let dirs = &node.replicas.dirs;
+    let other = dirs.all().find(|dir| dir.id != dirs.metadata().id).expect("there are two");
+
+    cluster.blocked = Some((node.broker_id, "dir-probe"));
+    let (_probe, other_probe) = (dirs.metadata().log_dir.probe(), other.log_dir.probe());
+    cluster.until("both are impaired", |_| dirs.all().all(|dir| dir.is_impaired()));
+    cluster.pass(node.config.quorum.broker_session_timeout_ms);
+    drop(other_probe);
+    cluster.until("one recovers", |_| !other.is_impaired());
+    assert!(dirs.metadata().is_impaired() && !node.impairments.is_handing_over());
+}
