@@ -551,6 +551,14 @@ impl Copier {
             let is_done = scan.advance(batches.as_ref(), end)?;
             let divergence = scan.divergence();
             let is_inconclusive = scan.has_gaps && !self.has_all_tombstones(now);
+            // Copying up to the gap would bury a possible divergence under records that match.
+            if is_inconclusive
+                && divergence.is_some()
+                && self.mode == Mode::Copy
+                && self.may_have_missed_tombstones(now)
+            {
+                return Err(missed_compaction(self.local.end));
+            }
             if is_done || is_inconclusive {
                 self.phase = Phase::Idle;
                 self.conclude(divergence.filter(|_| !is_inconclusive), now);
@@ -596,12 +604,7 @@ impl Copier {
         if restart_at.is_some() || local.is_empty() {
             self.behind = Some((now, Duration::ZERO));
         } else if self.may_have_missed_tombstones(now) && is_compacted(&batches.bytes, local.end) {
-            let detail = format!(
-                "the mirror was behind for longer than delete.retention.ms, so the source may have removed tombstones \
-                 or transaction markers after offset {}; delete the topic to copy it again",
-                local.end
-            );
-            return Err(fault(MirrorFaultKind::MissedCompaction, detail));
+            return Err(missed_compaction(local.end));
         }
         (self.phase, self.advanced_at) = (Phase::Copy(batches.offsets.end), now);
         Ok(Append { restart_at, records: batches.bytes, ..self.refresh() })
@@ -651,6 +654,14 @@ fn uncommitted(end: Offset) -> MirrorFault {
 
 fn withheld(offset: Offset) -> MirrorFault {
     fault(MirrorFaultKind::Unreachable, format!("the source returns no records at offset {offset}"))
+}
+
+fn missed_compaction(end: Offset) -> MirrorFault {
+    let detail = format!(
+        "the mirror was behind for longer than delete.retention.ms, so the source may have removed tombstones or \
+         transaction markers after offset {end}; delete the topic to copy it again"
+    );
+    fault(MirrorFaultKind::MissedCompaction, detail)
 }
 
 fn missed_marker(start: Offset) -> MirrorFault {

@@ -449,6 +449,16 @@ fn a_key_whose_tombstone_may_have_expired_is_no_divergence() {
     }
 }
 
+#[test]
+fn nothing_is_appended_to_a_log_that_may_have_diverged() {
+    let theirs = Vec::from_iter([1, 2, 2].into_iter().chain(10..20).chain([30, 30]).map(|key| (key, false)));
+    let ours = keyed(&[(1, false), (3, false)], |_| true);
+    let mut world = World::new(Mode::Copy, ours.clone(), keyed(&theirs, |at| !has_successor(&theirs, at))).compacted();
+    world.local.idle = 2 * DAY;
+    world.fails(MirrorFaultKind::MissedCompaction);
+    assert_eq!(world.ours, ours);
+}
+
 proptest! {
     #[test]
     fn compaction_by_key_is_not_divergence(
