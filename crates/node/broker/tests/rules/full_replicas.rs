@@ -163,7 +163,8 @@ fn the_space_for_votes_leaves_a_node_enough_to_start() {
     for file in [dir.join(RESERVE_FILE), dir.join("__cluster_metadata-0").join(SPARE)] {
         disk.unlink(&file).expect("it exists");
     }
-    for free_bytes in [32 << 10, 64 << 10].into_iter().flat_map(|spare| [0, 100, 300].map(|more| spare + more)) {
+    for free_bytes in [8 << 10, 32 << 10, 64 << 10].into_iter().flat_map(|spare| [0, 100, 300].map(|more| spare + more))
+    {
         cluster.members[2].disk = disk.fork();
         let (free, total) = disk.space(dir).expect("a disk");
         cluster.members[2].disk.set_capacity(total - free + free_bytes);

@@ -116,7 +116,10 @@ impl Quorum {
     /// Reserves the space for votes, or less if there is less. Returns whether there was any.
     pub(super) fn hold_spare(&self) -> bool {
         // It leaves half of the free space, because a node that cannot start frees none.
-        let bytes_max = self.disk.space(&self.dir).map_or(SPARE_BYTES, |(free, _)| free / 2).max(SPARE_BYTES >> 3);
+        self.allocate_spare(self.disk.space(&self.dir).map_or(SPARE_BYTES, |(free, _)| free / 2))
+    }
+
+    fn allocate_spare(&self, bytes_max: u64) -> bool {
         let mut sizes = (0..=3).map(|times| SPARE_BYTES >> times).filter(|bytes| *bytes <= bytes_max);
         let spare = self.disk.open(&self.dir.join(files::SPARE), Open::OrCreate);
         spare.is_ok_and(|file| sizes.any(|bytes| file.allocate(bytes).is_ok()))
@@ -130,7 +133,7 @@ impl Quorum {
         if replaced.as_ref().is_err_and(DiskError::is_full) && self.give_up_spare(exchange) {
             replaced = replace();
             // Before other files take the rest of the space.
-            exchange.has_spare = self.hold_spare();
+            exchange.has_spare = self.hold_spare() || self.allocate_spare(SPARE_BYTES >> 3);
         }
         match replaced {
             Err(error) if error.is_full() && self.overwrite_state(text) => Ok(()),
@@ -162,6 +165,8 @@ impl Quorum {
 
     /// Frees the space that is kept for votes. Returns whether there was any.
     fn give_up_spare(&self, exchange: &mut Exchange) -> bool {
-        std::mem::take(&mut exchange.has_spare) && self.disk.unlink(&self.dir.join(files::SPARE)).is_ok()
+        // The file may be left from before a restart, even if no space could be reserved since.
+        exchange.has_spare = false;
+        self.disk.unlink(&self.dir.join(files::SPARE)).is_ok()
     }
 }
