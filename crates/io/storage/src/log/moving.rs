@@ -310,7 +310,7 @@ impl Log {
         future.log.epochs.clone_from(&self.epochs);
         (future.log.epoch_trust, future.log.purged) = (self.epoch_trust, self.purged);
         (future.log.unverified_start, future.log.sync.epochs_changed) = (self.unverified_start, true);
-        future.log.list.inherit_truncations(self.shared.truncations(&self.partition));
+        future.log.list.inherit_truncations(self.list.truncations().max(self.shared.truncations(&self.partition)));
         future.log.skipped_hole = self.skipped_hole;
         // The copy has seen every batch, so its own state is better than a stale one.
         if !self.has_stale_producers() {
