@@ -282,7 +282,7 @@ impl Reader {
                     // This version does not send the epoch, so the response may come from a later one.
                     place.high_watermark = None;
                 }
-                if !place.take(data, epoch, cx, self.links.name()) {
+                if !place.take(data, self.version, epoch, cx, self.links.name()) {
                     self.refused.insert(i);
                     self.links.doubt(cx);
                 }
@@ -293,7 +293,14 @@ impl Reader {
 
 impl Place {
     /// Takes the result of a fetch. Returns `false` after an error that is allowed.
-    fn take(&mut self, data: &PartitionData<'_>, epoch: LeaderEpoch, cx: &mut Cx<'_>, reader: &str) -> bool {
+    fn take(
+        &mut self,
+        data: &PartitionData<'_>,
+        version: i16,
+        epoch: LeaderEpoch,
+        cx: &mut Cx<'_>,
+        reader: &str,
+    ) -> bool {
         let (topic, partition) = (self.topic, self.partition);
         let name = cx.history.topics[topic].name.clone();
         let log = &cx.history.topics[topic].partitions[partition];
@@ -305,7 +312,11 @@ impl Place {
             }
             code if cx.history.may_refuse(code) => return false,
             // This is how Fetch reports a storage error up to version 5.
-            ErrorCode::NOT_LEADER_OR_FOLLOWER if cx.history.may_refuse(ErrorCode::KAFKA_STORAGE_ERROR) => return false,
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+                if version <= 5 && cx.history.may_refuse(ErrorCode::KAFKA_STORAGE_ERROR) =>
+            {
+                return false;
+            }
             other => {
                 let position = self.position;
                 cx.history.violated(format!("{reader}: {name}-{partition} at {position}: {other:?}"));
