@@ -173,3 +173,19 @@ fn the_space_for_votes_leaves_a_node_enough_to_start() {
         cluster.kill(2);
     }
 }
+
+#[test]
+fn a_vote_on_a_full_disk_reserves_all_of_its_space_again() {
+    let mut cluster = Cluster::new(3, &[("milena.disk.reserve.bytes", "0")]);
+    cluster.until("all brokers are active", is_agreed);
+    let controller = cluster.controller().expect("there is one");
+    let (disk, dir) = (cluster.members[(controller + 1) % 3].disk.clone(), Path::new(DIR));
+    let (free, total) = disk.space(dir).expect("a disk");
+    // Too little for a second quorum-state, but enough for the new one to be longer.
+    disk.set_capacity(total - free + 40);
+
+    cluster.kill(controller);
+    cluster.until("the others elect a leader", |cluster| cluster.controller().is_some());
+    let (free, _) = disk.space(dir).expect("a disk");
+    assert!(free < 4096, "other files can take {free} bytes");
+}

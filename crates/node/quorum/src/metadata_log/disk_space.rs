@@ -133,7 +133,7 @@ impl Quorum {
         if replaced.as_ref().is_err_and(DiskError::is_full) && self.give_up_spare(exchange) {
             replaced = replace();
             // Before other files take the rest of the space.
-            exchange.has_spare = self.hold_spare() || self.allocate_spare(SPARE_BYTES >> 3);
+            exchange.has_spare = self.allocate_spare(SPARE_BYTES);
         }
         match replaced {
             Err(error) if error.is_full() && self.overwrite_state(text) => Ok(()),
