@@ -71,7 +71,7 @@ fn a_directory_that_recovers_after_the_failover_starts_no_handover() {
     let (_probe, other_probe) = (dirs.metadata().log_dir.probe(), other.log_dir.probe());
     cluster.until("both are impaired", |_| dirs.all().all(|dir| dir.is_impaired()));
     cluster.pass(node.config.quorum.broker_session_timeout_ms);
-    drop(other_probe);
+    other.log_dir.end_probe(other_probe);
     cluster.until("one recovers", |_| !other.is_impaired());
     assert!(dirs.metadata().is_impaired() && !node.impairments.is_handing_over());
 }
