@@ -192,8 +192,13 @@ impl Log {
         self.shared.save(Checkpoint::LogStart)?;
         // New records may have an older epoch than the removed ones.
         pass_missing(self.shared.disk.unlink(&self.dir.join(epochs::FILE_NAME)))?;
+        let had_segments = !self.segments.is_empty();
         while !self.segments.is_empty() {
             self.remove_active()?;
+        }
+        if had_segments {
+            // The manifest records the new first offset next. Old segments that returned would leave a hole after it.
+            self.shared.disk.sync_dir(&self.dir)?;
         }
         (self.start, self.end) = (at, if bugs::on("emptied-log-keeps-end") { self.end } else { at });
         (self.sync.durable, self.sync.journaled, self.gapless_from) = (at, at, at);
