@@ -5,6 +5,10 @@
 //! the broker sends them again, to the next one. The first attempt may have succeeded all the same: as with Apache
 //! Kafka, a client can get TOPIC_ALREADY_EXISTS for the topic it has just created.
 //!
+//! No attempt begins after the broker has closed the connection, or the client has reset it. The client retries
+//! elsewhere and continues, so a late attempt could delete a topic that it has since created again. An ordinary close
+//! looks like a half-close, and cancels nothing.
+//!
 //! On the other side, the active controller unwraps the request with [`parse_envelope`]. `dispatch` connects
 //! both sides to the handlers.
 //!
@@ -168,6 +172,7 @@ impl ForwardingManager {
                 Outcome::UnsupportedVersion => drop(promise),
             }
         }
+        requests.retain(|request| request.slot.is_in_flight() || !request.promise.is_abandoned());
         let free = UNDER_WAY_MAX.saturating_sub(requests.iter().filter(|request| request.slot.is_in_flight()).count());
         for request in requests.iter_mut().filter(|request| request.slot.is_ready(channel.now)).take(free) {
             match channel.send(request.envelope.clone()) {
@@ -377,6 +382,21 @@ mod tests {
         step(&forwarding, &outbox, Some(NODES[1]), 301);
         assert_eq!(poll(&mut pending), Some(Ok(b"response".to_vec())));
         assert_eq!(forwarding.retry_at(), None);
+    }
+
+    #[test]
+    fn a_request_is_not_sent_after_its_connection_has_ended() {
+        for controller in [None, Some(NODES[0])] {
+            let (forwarding, outbox) = (ForwardingManager::new(Waker::noop().clone()), Outbox::default());
+            let pending = forwarding.add(request(1), at(0)).expect("the queue is empty");
+            for sent in step(&forwarding, &outbox, controller, 0) {
+                respond(&outbox, sent, None, ErrorCode::NOT_CONTROLLER);
+            }
+            step(&forwarding, &outbox, controller, 1);
+            drop(pending);
+            assert_eq!(step(&forwarding, &outbox, Some(NODES[1]), 1000), [0; 0]);
+            assert_eq!(forwarding.retry_at(), None);
+        }
     }
 
     #[test]

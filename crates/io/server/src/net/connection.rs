@@ -272,6 +272,10 @@ impl Connection {
             if self.is_revoked() {
                 return CloseReason::Closed("the peer's certificate is revoked");
             }
+            // This is no half-close: the client retries elsewhere, so its waiting requests have to end here.
+            if self.wait.is_abandoned() {
+                return CloseReason::Closed(ABANDONED_REASON);
+            }
             self.start_requests();
             self.track_authentication_memory();
             let has_responses = self.pipeline.is_ready();
