@@ -65,6 +65,12 @@ impl Action {
     fn may_be_repeated(&self) -> bool {
         !matches!(self, Self::Write { .. })
     }
+
+    /// Whether a late request has deleted the topic, so that the action would wait for a leader forever.
+    fn has_lost_its_topic(&self, history: &History) -> bool {
+        let (Self::Write { topic, .. } | Self::DeleteRecords { topic, .. }) = self else { return false };
+        matches!(history.facts.topics.get(&history.topics[*topic].name), Some(TopicFact::Absent))
+    }
 }
 
 /// Whether a topic that it creates has three replicas.
@@ -147,7 +153,7 @@ impl Admin {
         if self.links.under_way() > 0 {
             return;
         }
-        let action = match self.next.take() {
+        let action = match self.next.take().filter(|action| !action.has_lost_its_topic(cx.history)) {
             Some(action) => action,
             None if cx.is_ending => Action::List,
             None => self.choose(cx),
