@@ -2,7 +2,11 @@
 
 use protocol::{
     ErrorCode,
-    messages::{fetch::FetchRequest, produce::ProduceRequest},
+    messages::{
+        delete_topics::{DeleteTopicState, DeleteTopicsRequest},
+        fetch::FetchRequest,
+        produce::ProduceRequest,
+    },
     types::{BrokerId, Offset},
 };
 use testkit::wait::assert_eventually;
@@ -23,6 +27,22 @@ impl Nodes {
         let request = ProduceRequest { timeout_ms: 3_600_000, ..produce_request(-1, &[(TOPIC, 0, batch(&["a"]))]) };
         let produced = only_produced(Client::to(self.servers[place].listeners()[0].address).try_ask(9, &request)?);
         (produced.error_code == ErrorCode::NONE).then_some(produced.base_offset)
+    }
+
+    fn active_controller(&self) -> usize {
+        let mut controller = None;
+        assert_eventually("there is an active controller", || {
+            controller = self.servers[0].node().quorum.overview().leader;
+            controller.is_some()
+        });
+        controller.map_or(0, |BrokerId(id)| id as usize - 1)
+    }
+
+    /// The error code of a deletion through this node; `None` if it closes the connection.
+    fn try_delete(&self, place: usize, topic: &'static str) -> Option<ErrorCode> {
+        let topics = vec![DeleteTopicState { name: Some(topic.into()), ..Default::default() }];
+        let request = DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() };
+        Some(Client::to(self.servers[place].listeners()[0].address).try_ask(6, &request)?.responses[0].error_code)
     }
 
     fn isr_size(&self, place: usize) -> usize {
@@ -120,11 +140,30 @@ fn a_leader_whose_fsyncs_hang_is_replaced() {
 #[test]
 fn an_active_controller_whose_disks_all_hang_is_replaced() {
     let nodes = nodes(&[]);
-    let mut controller = None;
-    assert_eventually("there is an active controller", || {
-        controller = nodes.servers[0].node().quorum.overview().leader;
-        controller.is_some()
-    });
-    let place = controller.map_or(0, |BrokerId(id)| id as usize - 1);
+    let place = nodes.active_controller();
     nodes.assert_fails_over(place, || nodes.freezers[place].freeze("/"));
+}
+
+#[test]
+fn a_deletion_whose_connection_was_closed_is_not_retried_after_the_stall() {
+    let nodes = nodes(&[]);
+    [TOPIC, "before", "after"].into_iter().for_each(|topic| nodes.create(topic, &[]));
+    let stalled = nodes.active_controller();
+    let other = (stalled + 1) % 3;
+    let exists = |topic| nodes.servers[other].node().image().topics.by_name(topic).is_some();
+    // Once the deletion of a marker topic is visible, so are all earlier changes.
+    let exists_after = |marker, place| {
+        assert_eventually("the marker is deleted", || {
+            nodes.try_delete(place, marker);
+            !exists(marker)
+        });
+        exists(TOPIC)
+    };
+
+    nodes.freezers[stalled].freeze("/");
+    nodes.try_delete(stalled, TOPIC);
+    // The topic is gone only if another controller had just taken over.
+    let existed = exists_after("before", other);
+    nodes.freezers[stalled].thaw();
+    assert_eq!(exists_after("after", stalled), existed);
 }
