@@ -9,6 +9,7 @@ use std::{
         Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    task::Waker,
     time::Duration,
 };
 
@@ -35,11 +36,13 @@ pub(super) struct Wait {
     is_follower: SharedFlag,
     is_abandoned: AtomicBool,
     stream: Weak<TcpStream>,
+    waker: Mutex<Option<Waker>>,
 }
 
 impl Wait {
     pub(super) fn new(stream: Weak<TcpStream>, is_follower: SharedFlag) -> Arc<Self> {
-        Arc::new(Self { since: AtomicU64::new(IDLE), is_follower, is_abandoned: AtomicBool::new(false), stream })
+        let (since, is_abandoned) = (AtomicU64::new(IDLE), AtomicBool::new(false));
+        Arc::new(Self { since, is_follower, is_abandoned, stream, waker: Mutex::default() })
     }
 
     pub(super) fn note_request(&self, now: Monotonic) {
@@ -57,6 +60,23 @@ impl Wait {
     pub(super) fn is_abandoned(&self) -> bool {
         self.is_abandoned.load(Ordering::Relaxed)
     }
+
+    /// For a task that is not reading, and so would miss the shutdown. Check [`Self::is_abandoned`] afterward.
+    pub(super) fn wake_if_abandoned(&self, waker: &Waker) {
+        *self.waker.lock() = Some(waker.clone());
+    }
+
+    /// Returns whether it has shut the socket down.
+    fn abandon(&self) -> bool {
+        if self.is_abandoned.swap(true, Ordering::Relaxed) {
+            return false;
+        }
+        let is_shut_down = self.stream.upgrade().is_some_and(|stream| stream.shutdown(Shutdown::Both).is_ok());
+        if let Some(waker) = self.waker.lock().take() {
+            waker.wake();
+        }
+        is_shut_down
+    }
 }
 
 impl Waits {
@@ -72,8 +92,7 @@ impl Waits {
     fn abandon(&self, before: Monotonic, is_affected: impl Fn(&Wait) -> bool) -> usize {
         let all = self.0.lock();
         let overdue = all.values().filter(|wait| wait.since.load(Ordering::Relaxed) <= before.0 && is_affected(wait));
-        let new = overdue.filter(|wait| !wait.is_abandoned.swap(true, Ordering::Relaxed));
-        new.filter_map(|wait| wait.stream.upgrade()?.shutdown(Shutdown::Both).ok()).count()
+        overdue.filter(|wait| wait.abandon()).count()
     }
 }
 

@@ -272,10 +272,6 @@ impl Connection {
             if self.is_revoked() {
                 return CloseReason::Closed("the peer's certificate is revoked");
             }
-            // This is no half-close: the client retries elsewhere, so its waiting requests have to end here.
-            if self.wait.is_abandoned() {
-                return CloseReason::Closed(ABANDONED_REASON);
-            }
             self.start_requests();
             self.track_authentication_memory();
             let has_responses = self.pipeline.is_ready();
@@ -562,6 +558,13 @@ impl Connection {
                 return Poll::Ready(Err(CloseReason::Finished));
             }
             let wants_input = self.wants_input();
+            if !wants_input {
+                self.wait.wake_if_abandoned(cx.waker());
+            }
+            // This is no half-close: the client retries elsewhere, so its waiting requests have to end here.
+            if self.wait.is_abandoned() {
+                return Poll::Ready(Err(CloseReason::Closed(ABANDONED_REASON)));
+            }
             if self.reservation.is_waiting() && !(wants_input && self.may_reserve()) {
                 self.reservation.stop_waiting();
             }

@@ -38,11 +38,14 @@ impl Nodes {
         controller.map_or(0, |BrokerId(id)| id as usize - 1)
     }
 
-    /// The error code of a deletion through this node; `None` if it closes the connection.
-    fn try_delete(&self, place: usize, topic: &'static str) -> Option<ErrorCode> {
+    /// Waits for the response, or until the node closes the connection. After the half-close, the node no longer reads
+    /// from the socket, so it cannot learn of its own shutdown that way.
+    fn try_delete(&self, place: usize, topic: &'static str) {
         let topics = vec![DeleteTopicState { name: Some(topic.into()), ..Default::default() }];
-        let request = DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() };
-        Some(Client::to(self.servers[place].listeners()[0].address).try_ask(6, &request)?.responses[0].error_code)
+        let mut client = Client::to(self.servers[place].listeners()[0].address);
+        client.request(6, &DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
+        client.half_close();
+        client.receive();
     }
 
     fn isr_size(&self, place: usize) -> usize {
