@@ -63,8 +63,8 @@ impl World {
         }
         let (epochs, end) = (leader.tiering_view().epochs, leader.log_end().0);
         let is_lost = |offset: &i64| {
-            let (epoch, known) = (epochs.iter().rfind(|(_, start)| start.0 <= *offset), committed.record(*offset));
-            *offset >= end || epoch.is_some_and(|(epoch, _)| *epoch != known.batch.epoch) && !known.may_be_lost
+            let (epoch, known) = (epoch_at(&epochs, *offset), committed.record(*offset));
+            *offset >= end || epoch.is_some_and(|epoch| epoch != known.batch.epoch) && !known.may_be_lost
         };
         let Some(offset) = (0..committed.end()).find(is_lost) else { return Ok(()) };
         if offset < replica.in_sync_to && !replica.was_corrupted && !replica.has_lost_end {
@@ -105,7 +105,8 @@ impl World {
 
     /// Adds the batches below a replica's high watermark.
     fn follow_commits(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
-        let (high_watermark, replicas) = (partition.high_watermark().0, &self.replicas[log].hosts);
+        let (high_watermark, copies) = (partition.high_watermark().0, &self.replicas[log]);
+        let replicas = &copies.hosts;
         loop {
             let committed = &mut self.history.ledger.logs[log];
             if committed.end() >= high_watermark {
@@ -114,7 +115,8 @@ impl World {
             // If its directory was deleted, a follower has the same batch: an epoch has one leader.
             let in_same_epoch = |batch: &RecordBatch<'_>| batch.partition_leader_epoch == partition.leader_epoch();
             let found = next_batch(&replicas[host], committed)
-                .or_else(|| replicas.iter().filter_map(|other| next_batch(other, committed)).find(in_same_epoch));
+                .or_else(|| replicas.iter().filter_map(|other| next_batch(other, committed)).find(in_same_epoch))
+                .or_else(|| next_remote_batch(&copies.store, committed, partition));
             // The broker may have rejected the discard, and then it still has a hole there or has lost more files.
             let is_gap = || {
                 let mut batches = replicas[host].segments.iter().flat_map(|segment| &segment.batches);
@@ -155,4 +157,19 @@ fn next_batch<'a>(replica: &'a Replica, log: &CommittedLog) -> Option<RecordBatc
     }
     let candidates = batches.take_while(|(_, batch)| log.is_mirrored && log.is_compacted && batch.offsets.start > end);
     candidates.map(|(segment, batch)| segment.parse(batch)).filter(|batch| !log.has_batch(batch.crc)).last()
+}
+
+/// The remote batch that continues a log in the history of `partition`. An unclean election can bring back records that
+/// an earlier one took from the ledger, and their leader may have deleted its local segments by then.
+fn next_remote_batch<'a>(store: &'a Replica, log: &CommittedLog, partition: &Partition) -> Option<RecordBatch<'a>> {
+    if !log.allows_unclean_elections || log.end() >= partition.earliest_local_offset().0.0 {
+        return None;
+    }
+    let epoch = epoch_at(&partition.tiering_view().epochs, log.end())?;
+    let mut batches = store.segments.iter().flat_map(|segment| segment.batches.iter().map(|it| segment.parse(it)));
+    batches.find(|batch| (batch.base_offset.0, batch.partition_leader_epoch) == (log.end(), epoch))
+}
+
+fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: i64) -> Option<LeaderEpoch> {
+    epochs.iter().rfind(|(_, start)| start.0 <= offset).map(|(epoch, _)| *epoch)
 }
