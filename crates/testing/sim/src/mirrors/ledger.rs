@@ -147,12 +147,12 @@ impl Ledger {
         &self.partitions[partition].sides[side].current
     }
 
-    /// A leader applies retention until it learns that it was replaced, and a mirror cannot know that sooner.
+    /// A leader applies retention and DeleteRecords until it learns that it was replaced, and a mirror cannot know that
+    /// sooner.
     pub(super) fn note_replaced_start(&mut self, side: Side, partition: usize, start: i64) {
-        if self.scenario.cleanup == Cleanup::Retention {
-            let max_start = &mut self.partitions[partition].sides[side].max_start;
-            *max_start = start.max(*max_start);
-        }
+        let replicas = &mut self.partitions[partition].sides[side];
+        let allowed = if self.scenario.cleanup == Cleanup::Retention { start } else { start.min(replicas.own_start) };
+        replicas.max_start = allowed.max(replicas.max_start);
     }
 
     /// Notes a cluster's newest `milena.mirror`.
