@@ -165,8 +165,8 @@ struct Regions {
     links: Links,
     /// `None` while an actor handles an input.
     actors: Vec<Option<Box<dyn Actor>>>,
-    /// The actors' requests in flight, by cluster and connection, and whether the actor gets the response.
-    calls: SortedMap<(Side, u64), (usize, bool)>,
+    /// The actors' requests in flight, by cluster and connection.
+    calls: SortedMap<(Side, u64), actor::Call>,
     /// The newest leader epoch that each actor has seen for each partition.
     epochs: SortedMap<(usize, Side, usize), LeaderEpoch>,
     /// Where the group consumes; `None` while the operator has stopped it.

@@ -30,6 +30,15 @@ pub(super) enum Input {
     NoResponse,
 }
 
+/// A request in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Call {
+    actor: usize,
+    host: usize,
+    /// `None` for a request that only creates a coordinator's topic.
+    target: Option<Target>,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Target {
     AnyBroker,
@@ -144,16 +153,28 @@ impl Regions {
         let connection = world.accept(host)?;
         world.note(format_args!("actor {actor} is connected to {}{host}, #{connection}", NAMES[side]));
         world.send_request(connection, request);
-        self.calls.insert((side, connection), (actor, !is_lookup));
+        self.calls.insert((side, connection), Call { actor, host, target: (!is_lookup).then_some(target) });
         Some(())
     }
 
     /// Passes a response to the actor that waits on this connection.
     pub(super) fn end_call(&mut self, side: Side, connection: u64, frame: Option<Vec<u8>>) {
-        if let Some((actor, wants_response)) = self.calls.remove(&(side, connection)) {
+        if let Some(Call { actor, host, target }) = self.calls.remove(&(side, connection)) {
             self.world(side).hang_up(connection);
+            let wants_response = match target {
+                // A replaced coordinator may return old offsets. A member could not have joined the group there.
+                Some(Target::GroupCoordinator) => self.group_coordinator(side).is_none_or(|newest| newest == host),
+                target => target.is_some(),
+            };
             let input = frame.filter(|_| wants_response).map_or(Input::NoResponse, Input::Response);
             self.after(0, Event::Actor(actor, input));
         }
+    }
+
+    /// The host that coordinates the group, by the newest metadata that any node has had.
+    fn group_coordinator(&self, side: Side) -> Option<usize> {
+        let topic = self.clusters[side].world.checks.newest_image()?.topics.by_name(CONSUMER_OFFSETS)?;
+        let partition = partition_for(&GROUP.into(), topic.partitions.len() as i32);
+        topic.partitions.get(&partition)?.leader.map(host_of)
     }
 }
