@@ -12,7 +12,7 @@ use storage::{
     partition_metadata,
 };
 
-use crate::{plan::Topic, world::World};
+use crate::{host::Host, plan::Topic, world::World};
 
 impl World {
     pub(super) fn lose_log_ends(&mut self, host: usize) {
@@ -22,6 +22,9 @@ impl World {
         for i in 0..self.history.topics.len() {
             for p in 0..self.history.topics[i].partitions.len() {
                 let Some(dir) = self.replica_dir(&self.hosts[host].disk, host, (i, p)) else { continue };
+                if self.may_leave_hole_without_copy(host, (i, p)) {
+                    continue;
+                }
                 let backup = self.hosts[host].backup.as_ref().map(|backup| backup.disk.clone());
                 let backup = backup.filter(|backup| self.replica_dir(backup, host, (i, p)).as_ref() == Some(&dir));
                 // Deleted keys and records that the partition has lost since become holes, whose repair only the ledger
@@ -38,6 +41,14 @@ impl World {
                 }
             }
         }
+    }
+
+    /// On an old disk, a lost end [becomes a hole](Host::may_have_holes). Without another copy, that takes a discard,
+    /// which only the ledger can follow.
+    fn may_leave_hole_without_copy(&self, host: usize, (i, p): (usize, usize)) -> bool {
+        let log = &self.history.topics[i].partitions[p];
+        let is_last_copy = (0..self.hosts.len()).all(|other| other == host || log.held(other).is_none());
+        is_last_copy && (self.hosts[host].has_other_disk || self.hosts.iter().any(Host::may_have_holes))
     }
 
     /// The directory of a replicated partition on a disk.
