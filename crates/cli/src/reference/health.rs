@@ -72,6 +72,7 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::DiskFailed => "failed-or-hung-disk",
         Kind::BrokerImpaired => "impaired-broker",
         Kind::ConfigOverridden => "overridden-configs",
+        Kind::ConfigUnsupported => "unsupported-configs",
         Kind::DiskFull => "disk-full",
         Kind::RecordsDamaged => "corrupt-records",
         Kind::CompactionFails => "retention-or-compaction-does-not-free-space",

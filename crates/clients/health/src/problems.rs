@@ -13,6 +13,7 @@ pub mod acls;
 pub mod certificates;
 pub mod clients;
 pub mod configs;
+pub mod support;
 pub mod connections;
 pub(crate) mod disk_space;
 pub mod disks;
@@ -53,6 +54,7 @@ pub enum Detail {
     Certificate(certificates::CertificateProblem),
     Client(clients::ClientProblem),
     Config(configs::OverriddenConfigs),
+    Support(support::SupportProblem),
     Connection(connections::ConnectionProblem),
     Disk(disks::DiskProblem),
     DiskSpace(disk_space::SpaceProblem),
@@ -74,6 +76,7 @@ pub enum Remedy {
     Certificate(certificates::CertificateRemedy),
     Client(clients::ClientRemedy),
     Config(configs::SetDefaults),
+    Support(support::SupportRemedy),
     Connection(connections::ConnectionRemedy),
     Disk(disks::DiskRemedy),
     DiskSpace(disk_space::SpaceRemedy),
@@ -109,6 +112,7 @@ impl Problem {
             Detail::Certificate(problem) => problem.kind(),
             Detail::Client(problem) => problem.kind(),
             Detail::Config(_) => Kind::ConfigOverridden,
+            Detail::Support(_) => Kind::ConfigUnsupported,
             Detail::Connection(_) => Kind::ConnectionsFail,
             Detail::Disk(_) => Kind::DiskFailed,
             Detail::DiskSpace(problem) => problem.kind(),
@@ -160,6 +164,7 @@ pub(crate) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(racks::problems(snapshot));
     all.extend(racks::fatal_losses(snapshot));
     all.extend(configs::overridden(snapshot));
+    all.extend(support::problems(snapshot));
     all.extend(layout::imbalances(snapshot));
     debug_assert!(all.iter().all(|it| it.kind().severities().contains(&it.severity)), "undocumented severity: {all:?}");
     all.sort_by_key(|problem| problem.severity);

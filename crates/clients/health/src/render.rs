@@ -20,6 +20,7 @@ mod can_stop;
 mod certificates;
 mod clients;
 mod configs;
+mod support;
 mod connections;
 mod disk_space;
 mod disks;
@@ -54,6 +55,7 @@ impl Problem {
             Detail::Certificate(problem) => certificates::describe(problem),
             Detail::Client(problem) => clients::describe(problem),
             Detail::Config(problem) => configs::describe(problem),
+            Detail::Support(problem) => support::describe(problem),
             Detail::Connection(problem) => connections::describe(problem),
             Detail::Disk(problem) => disks::describe(problem),
             Detail::DiskSpace(problem) => disk_space::describe(problem),
@@ -81,6 +83,7 @@ fn advise(remedy: &Remedy) -> Sentence {
         Remedy::Certificate(remedy) => certificates::advise(remedy),
         Remedy::Client(remedy) => clients::advise(remedy),
         Remedy::Config(remedy) => configs::advise(remedy),
+        Remedy::Support(remedy) => support::advise(*remedy),
         Remedy::Connection(remedy) => connections::advise(*remedy),
         Remedy::Disk(remedy) => disks::advise(remedy),
         Remedy::DiskSpace(remedy) => disk_space::advise(remedy),

@@ -24,7 +24,7 @@ pub use certificates::{CertificateStatus, DAY_MS, KeyStoreCheck, KeyStoreFault, 
 pub use checks::{
     AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, ImpairmentCheck, LogCheck,
     LogFault, LogFaultKind, OverriddenConfig, PeerFailure, RecurringFailure, StalledDirectory, StalledFollower,
-    UnreachableBroker,
+    UnknownConfig, UnreachableBroker,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
 pub use mirrors::{
@@ -106,6 +106,7 @@ pub struct NodeStatus {
     /// Also `None` from a controller, from the only broker, and while detection is off.
     pub impairments: Option<ImpairmentCheck>,
     pub overridden_configs: Option<Vec<OverriddenConfig>>,
+    pub unknown_configs: Option<Vec<UnknownConfig>>,
     /// `broker.rack`, if it is set. The metadata does not have that of a dedicated controller.
     pub rack: Option<String>,
     pub storage: Option<StorageStatus>,

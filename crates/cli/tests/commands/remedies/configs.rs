@@ -16,3 +16,15 @@ fn a_min_insync_replicas_that_the_controllers_default_overrides_is_reported() {
     problem.follow_and_agree("config alter");
     site.recovers_from("config_overridden");
 }
+
+#[test]
+fn a_config_that_this_version_does_not_know_is_reported() {
+    let site = Site::of(&[1], &[1]);
+    site.ok("config alter broker default --set from.the.future=1 --yes");
+    let problem = site.problem("config_unsupported", "from.the.future is set for the default for all brokers");
+    assert_eq!(problem.json["severity"], "note");
+    assert_eq!(site.log(1).matches("does not know a dynamic config").count(), 1);
+
+    site.ok("config alter broker default --unset from.the.future --yes");
+    site.recovers_from("config_unsupported");
+}

@@ -137,6 +137,8 @@ kinds! {
     RackLossStopsWrites => "rack_loss_stops_writes": AtRisk,
     /// A dynamic cluster default overrides a different value in a node's config file.
     ConfigOverridden => "config_overridden": AtRisk | Note,
+    /// A dynamic config is unknown to this version, or some nodes run software that ignores it.
+    ConfigUnsupported => "config_unsupported": AtRisk | Note,
     /// An ACL allows an address range, or denies one that some nodes may not enforce.
     AclsIgnored => "acls_ignored": Note,
 }
@@ -146,6 +148,6 @@ impl Kind {
     /// an upgrade that adds such a check must not make scripts fail on an unchanged cluster.
     #[must_use]
     pub fn is_advisory(self) -> bool {
-        matches!(self, Self::RackLossStopsWrites | Self::ConfigOverridden)
+        matches!(self, Self::RackLossStopsWrites | Self::ConfigOverridden | Self::ConfigUnsupported)
     }
 }

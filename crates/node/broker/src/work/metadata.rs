@@ -117,7 +117,11 @@ impl Node {
         };
         for CommittedMetadata { mark, image, delta } in committed {
             let someone_leaves = delta.brokers_changed.iter().any(|id| image.cluster.is_leaving(*id));
+            let before = self.image();
             self.metadata_cache.publish(mark, image, &delta);
+            if !delta.configs_changed.is_empty() && self.is_up() {
+                self.warn_of_unknown_configs(&before);
+            }
             self.metrics.unclean_elections.add(delta.unclean_elections);
             if delta.features_changed
                 || delta.configs_changed.iter().any(|changed| changed.kind == ResourceType::Broker)

@@ -156,10 +156,21 @@ impl Node {
         self.replicas.begin(now)?;
         self.begin_coordinating();
         self.warn_of_overridden_configs();
+        self.warn_of_unknown_configs(&metadata::Image::default());
         self.start.is_up.store(true, Ordering::Release);
         self.workers_changed.notify_one();
         self.note_places();
         Ok(())
+    }
+
+    /// Warns of the configs that this version cannot apply, unless an earlier image already had them.
+    pub(super) fn warn_of_unknown_configs(&self, before: &metadata::Image) {
+        for config in self.image().configs.unknown().filter(|config| !before.configs.has_unknown(&config.name)) {
+            tracing::warn!(
+                target: LOG_TARGET, config = config.name, resource = config.example, resources = config.resources,
+                "this version does not know a dynamic config; it is kept, but has no effect"
+            );
+        }
     }
 
     fn warn_of_overridden_configs(&self) {

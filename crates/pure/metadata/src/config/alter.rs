@@ -5,7 +5,7 @@
 //! by resource for historical reasons, and clients rely on them: a bad value is INVALID_CONFIG (40) for a topic or
 //! group, and INVALID_REQUEST (42) for a broker.
 //!
-//! A broker accepts unknown names, because plugins may use them; all other resources refuse them. A config that Milena
+//! A broker accepts unknown names, because plugins may use them; no other resource can get a new one. A config that Milena
 //! does not support yet can only be set to its default.
 //!
 //! Source: Kafka `ConfigAdminManager`, `ConfigurationControlManager`, `ControllerConfigurationValidator`,
@@ -124,7 +124,7 @@ const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 /// Decides an AlterConfigs request for one resource. `request` holds all the configs that it will have, except
-/// those of mirrors, which stay as they are.
+/// those of mirrors and unknown ones, which stay as they are.
 ///
 /// # Errors
 /// [`AlterError`], which knows Kafka's code. Nothing changes then.
@@ -153,7 +153,9 @@ pub fn replace_all(
         .collect();
     let kept = request.iter().map(|(name, _)| *name).collect::<SortedSet<_>>();
     let dropped = existing.keys().filter(|name| !kept.contains(name.as_str()));
-    let dropped = dropped.filter(|name| !mirrors::is_preserved(resource, existing, name));
+    // DescribeConfigs does not show these, so the client could not have sent them back.
+    let is_hidden = |name: &str| resource != ResourceType::Broker && table::find(resource, name).is_none();
+    let dropped = dropped.filter(|name| !mirrors::is_preserved(resource, existing, name) && !is_hidden(name));
     changes.extend(dropped.map(|name| (name.clone(), None)));
     validate::changes(resource, resource_name, existing, changes, standing)
 }

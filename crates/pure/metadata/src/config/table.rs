@@ -138,6 +138,15 @@ pub fn find_stored(name: &str) -> Option<&'static ConfigDef> {
     crate::mirror::split_config_name(name).map_or_else(|| find_broker(name), |(_, key)| find_mirror(key))
 }
 
+/// Whether a stored config comes from a newer version or a plugin. One that Apache Kafka has removed does not count.
+pub fn is_unknown(resource: ResourceType, name: &str) -> bool {
+    match resource {
+        ResourceType::Broker => find_stored(name).is_none() && removed(name).is_none(),
+        ResourceType::Topic if removed::OF_TOPICS.contains(&name) => false,
+        _ => find(resource, name).is_none(),
+    }
+}
+
 /// Whether a broker config has an effect under the prefix of a listener.
 pub fn works_for_a_listener(def: &ConfigDef) -> bool {
     const WORKING: [&str; 10] = [

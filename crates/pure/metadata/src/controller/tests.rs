@@ -117,6 +117,15 @@ impl World {
         response
     }
 
+    /// Sets or deletes one config.
+    fn set_config(&mut self, resource_type: i8, resource: &str, name: &str, value: Option<&str>) -> ErrorCode {
+        use protocol::messages::incremental_alter_configs::*;
+        let config =
+            AlterableConfig { name: name.into(), config_operation: value.is_none().into(), value: value.map(Into::into) };
+        let resources = vec![AlterConfigsResource { resource_type, resource_name: resource.into(), configs: vec![config] }];
+        self.ask(&IncrementalAlterConfigsRequest { resources, validate_only: false }).responses[0].error_code
+    }
+
     fn epoch(&self, id: i32) -> i64 {
         self.controller.image().cluster.broker(BrokerId(id)).unwrap().epoch
     }

@@ -4,7 +4,7 @@
 
 use std::{fmt, sync::Arc};
 
-use protocol::{sorted::SortedMap, stored::metadata::ConfigRecord};
+use protocol::{sorted::SortedMap, status::UnknownConfig, stored::metadata::ConfigRecord};
 
 use super::{Delta, PersistentMap, ReplayError};
 use crate::{
@@ -38,7 +38,10 @@ impl ConfigResource {
 
 impl fmt::Display for ConfigResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} '{}'", self.kind.word(), self.name)
+        match self.kind {
+            ResourceType::Broker if self.name.is_empty() => f.write_str("the default for all brokers"),
+            kind => write!(f, "{} '{}'", kind.word(), self.name),
+        }
     }
 }
 
@@ -60,6 +63,8 @@ pub struct ConfigsImage {
     tiered: PersistentMap<String, ()>,
     /// The names of the topics that belong to a mirror.
     mirrored: PersistentMap<String, ()>,
+    /// The resources that have each config that this version does not know.
+    unknown: PersistentMap<String, PersistentMap<ConfigResource, ()>>,
 }
 
 impl ConfigsImage {
@@ -116,15 +121,40 @@ impl ConfigsImage {
         self.mirrored.keys().map(String::as_str)
     }
 
+    /// The stored configs that this version does not know, sorted by name. They are kept, but have no effect.
+    pub fn unknown(&self) -> impl Iterator<Item = UnknownConfig> {
+        self.unknown.iter().filter_map(|(name, resources)| {
+            let (example, ()) = resources.first_key_value()?;
+            Some(UnknownConfig { name: name.clone(), example: example.to_string(), resources: resources.len() })
+        })
+    }
+
+    /// Whether [`unknown`](Self::unknown) lists this name.
+    #[must_use]
+    pub fn has_unknown(&self, name: &str) -> bool {
+        self.unknown.contains_key(name)
+    }
+
+    fn note_unknown(&mut self, name: &str, resource: &ConfigResource, is_set: bool) {
+        let mut resources = self.unknown.get(name).cloned().unwrap_or_default();
+        match is_set {
+            true => resources.insert(resource.clone(), ()),
+            false => _ = resources.remove(resource),
+        }
+        match resources.is_empty() {
+            true => _ = self.unknown.remove(name),
+            false => self.unknown.insert(name.to_owned(), resources),
+        }
+    }
+
     pub(super) fn replay(&mut self, record: &ConfigRecord<'_>, delta: &mut Delta) -> Result<(), ReplayError> {
         let kind = ResourceType::from_code(record.resource_type)
             .ok_or(ReplayError::Value { field: "ResourceType", value: i64::from(record.resource_type) })?;
         let resource = ConfigResource::new(kind, record.resource_name.to_text());
         let name = record.name.to_text().into_owned();
-        // Forget configs that a later Kafka has removed, as Apache Kafka does (KAFKA-19851): they would block every
-        // change. An unknown config of a broker may belong to a plugin.
-        if kind != ResourceType::Broker && table::find(kind, &name).is_none() {
-            return Ok(());
+        // Another version wrote it, and needs it again after a rollback.
+        if table::is_unknown(kind, &name) {
+            self.note_unknown(&name, &resource, record.value.is_some());
         }
         match &record.value {
             Some(value) => {
@@ -163,7 +193,10 @@ impl ConfigsImage {
     /// Removes the configs of a deleted topic.
     pub(super) fn forget_topic(&mut self, name: &str, delta: &mut Delta) {
         let resource = ConfigResource::topic(name);
-        if self.resources.remove(&resource) {
+        if let Some(configs) = self.get(&resource).cloned() {
+            self.resources.remove(&resource);
+            let unknown = configs.keys().filter(|name| table::is_unknown(ResourceType::Topic, name));
+            unknown.for_each(|name| self.note_unknown(name, &resource, false));
             self.tiered.remove(name);
             self.mirrored.remove(name);
             delta.configs_changed.insert(resource);

@@ -230,6 +230,16 @@ pub struct OverriddenConfig {
     pub dynamic_value: String,
 }
 
+/// A dynamic config that the node does not know, and therefore keeps without applying it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownConfig {
+    pub name: String,
+    /// One resource that has it, as in `topic 'orders'`.
+    pub example: String,
+    /// How many resources have it.
+    pub resources: usize,
+}
+
 /// The numbers of ACLs whose host is an address range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AclRanges {

@@ -32,6 +32,7 @@ structs! {
         16: impairments,
         17: overridden_configs,
         18: rack,
+        19: unknown_configs,
     }
     AclRanges { 0: denials, 1: ignored_grants }
     Bounded<T> { 0: items, 1: omitted }
@@ -61,6 +62,7 @@ structs! {
     StalledFollower { 0: follower, 1: partitions, 2: last_fetch_age_ms }
     ImpairmentCheck { 0: stalled_dirs, 1: unreachable_brokers }
     OverriddenConfig { 0: name, 1: static_name, 2: static_value, 3: dynamic_value }
+    UnknownConfig { 0: name, 1: example, 2: resources }
     StalledDirectory { 0: dir, 1: is_recovering }
     UnreachableBroker { 0: broker, 1: is_recovering }
 

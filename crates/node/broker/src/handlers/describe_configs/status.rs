@@ -77,6 +77,8 @@ fn report(node: &Node, sections: Sections, now: Monotonic) -> StatusReport {
     StatusReport { node: status, relayed: checks.relayed }
 }
 
+const UNKNOWN_CONFIGS_MAX: usize = 20;
+
 fn checks(node: &Node, now: Monotonic) -> StatusReport {
     let (network, published_at) = node.network_status.lock().clone();
     let aged = |status: NodeStatus| status.aged(now.since(published_at));
@@ -95,6 +97,7 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
         stalled_followers: Some(checks.stalled_followers()),
         impairments: node.impairments.found(),
         overridden_configs: Some(node.metadata_cache.config_layers(&node.image()).overridden_by_default()),
+        unknown_configs: Some(node.image().configs.unknown().take(UNKNOWN_CONFIGS_MAX).collect()),
         rack: node.config.rack.clone(),
         ..aged(network.node)
     };

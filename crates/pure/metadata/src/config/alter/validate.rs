@@ -69,7 +69,9 @@ pub(super) fn changes(
         };
         server::check_dynamic(layers).map_err(|error| AlterError::BrokerRule { reason: error.to_string() })?;
     } else {
-        for (name, value) in &after {
+        // Another version may have stored configs that this one does not know. They must not block changes.
+        let is_foreign = |name: &str, value| table::find(resource, name).is_none() && existing.get(name) == Some(value);
+        for (name, value) in after.iter().filter(|(name, value)| !is_foreign(name, *value)) {
             resource_config(resource, name, value)?;
         }
         for (name, value) in &changes {

@@ -101,3 +101,7 @@ pub(super) const OF_PLUGINS: &[OfAPlugin] = &[
 pub(super) fn covers(entry: &str, name: &str) -> bool {
     entry == name || entry.ends_with('.') && name.starts_with(entry)
 }
+
+/// The topic configs that Apache Kafka 4.0 removed.
+pub(super) const OF_TOPICS: [&str; 3] =
+    ["message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"];

@@ -4,7 +4,6 @@ use protocol::{
         alter_configs::{self, AlterConfigsRequest},
         incremental_alter_configs::*,
     },
-    stored::metadata::ConfigRecord,
 };
 
 use super::*;
@@ -136,27 +135,37 @@ fn a_change_for_all_brokers_counts_for_the_next_topic() {
     assert_eq!(retention.value.as_ref().unwrap().to_text(), "77");
 }
 
-/// A directory of Kafka 3.9 has them, and Apache Kafka 4.3 forgets them too (KAFKA-19851).
 #[test]
-fn configs_that_kafka_has_removed_are_in_nobodys_way() {
-    let mut world = world_with_t();
-    let left = [
-        (TOPIC, "t", "message.format.version", "3.0-IV1"),
-        (TOPIC, "t", "message.downconversion.enable", "false"),
-        (GROUP, "g", "consumer.colour", "red"),
-    ];
-    let records = left.map(|(resource_type, resource_name, name, value)| {
-        let (resource_name, name) = (resource_name.into(), name.into());
-        MetadataRecord::from(ConfigRecord { resource_type, resource_name, name, value: Some(value.into()) })
+fn configs_of_other_versions_are_kept_and_block_no_change() {
+    let mut world = World::up();
+    world.create_on("t", &[&[1]]);
+    let stored = [(2, "t", "from.the.future"), (2, "t", "message.format.version"), (32, "g", "from.the.future")];
+    let records = stored.map(|(resource_type, resource, name)| {
+        let (resource_name, name, value) = (resource.into(), name.into(), Some("1".into()));
+        protocol::stored::metadata::ConfigRecord { resource_type, resource_name, name, value }.into()
     });
-    world.apply(Outcome::atomic(records.into(), ()));
-    let topic = resource(TOPIC, "t", &[("retention.ms", 0, Some("5"))]);
-    let group = resource(GROUP, "g", &[("consumer.session.timeout.ms", 0, Some("45000"))]);
-    assert_eq!(alter(&mut world, vec![topic, group]), [ErrorCode::NONE; 2]);
-    assert_eq!(topic_config(&world, "retention.ms").as_deref(), Some("5"));
-    assert_eq!(world.controller.image().configs.topic("t").map(|configs| configs.len()), Some(1));
-    let removal = resource(TOPIC, "t", &[("message.format.version", 1, None)]);
-    assert_eq!(alter(&mut world, vec![removal]), [ErrorCode::NONE]);
+    world.apply(Outcome::atomic(records.to_vec(), ()));
+    let unknown = |world: &World| Vec::from_iter(world.controller.image().configs.unknown().map(|it| it.resources));
+    assert_eq!(unknown(&world), [2]);
+
+    assert_eq!(world.set_config(2, "t", "retention.ms", Some("5")), ErrorCode::NONE);
+    assert_eq!(world.set_config(2, "t", "from.the.future", Some("2")), ErrorCode::INVALID_CONFIG);
+    let topic = protocol::messages::alter_configs::AlterConfigsResource {
+        resource_type: 2,
+        resource_name: "t".into(),
+        configs: Vec::new(),
+    };
+    let replacement =
+        protocol::messages::alter_configs::AlterConfigsRequest { resources: vec![topic], validate_only: false };
+    assert_eq!(world.ask(&replacement).responses[0].error_code, ErrorCode::NONE);
+    let snapshot = world.controller.image().to_records();
+    assert!(records.iter().all(|record| snapshot.contains(record)));
+
+    assert_eq!(world.set_config(GROUP, "g", "from.the.future", None), ErrorCode::NONE);
+    assert_eq!(unknown(&world), [1]);
+    let topic_id = world.controller.image().topics.id("t").unwrap();
+    world.apply(Outcome::atomic(vec![protocol::stored::metadata::RemoveTopicRecord { topic_id }.into()], ()));
+    assert!(unknown(&world).is_empty());
 }
 
 #[test]

@@ -32,13 +32,8 @@ fn eligible(world: &World) -> Vec<BrokerId> {
     world.partition("t", 0).eligible_leader_replicas
 }
 
-fn set(world: &mut World, resource_type: i8, resource: &'static str, value: &'static str) -> ErrorCode {
-    let configs =
-        vec![AlterableConfig { name: MIN_INSYNC_RACKS.into(), config_operation: 0, value: Some(value.into()) }];
-    let resources = vec![AlterConfigsResource { resource_type, resource_name: resource.into(), configs }];
-    let outcome =
-        world.controller.incremental_alter_configs(&IncrementalAlterConfigsRequest { resources, validate_only: false });
-    world.apply(outcome).responses[0].error_code
+fn set(world: &mut World, resource_type: i8, resource: &str, value: &str) -> ErrorCode {
+    world.set_config(resource_type, resource, MIN_INSYNC_RACKS, Some(value))
 }
 
 #[test]
