@@ -282,7 +282,7 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     if command.restore {
         let found = restore::find(&config, None)?;
         let brokers = [BrokerId(config.node_id)];
-        restore::format(&config, &found, &brokers, InitialVoters::Standalone, quorum::default_records())?;
+        restore::format(&config, &found, &brokers, InitialVoters::Standalone, quorum::latest_records())?;
         command.say(&restore::report(&found));
     } else {
         format_if_new(&config).map_err(|error| needs.explain(error))?;
@@ -308,11 +308,8 @@ fn format_if_new(config: &ServerConfig) -> Result<()> {
         }
         let now: Timestamp = runtime::Clock::start().now().wall;
         let cluster_id = runtime::new_uuid().to_string();
-        let wanted = Formatter {
-            cluster_id: &cluster_id,
-            voters: InitialVoters::Standalone,
-            records: quorum::default_records(),
-        };
+        let wanted =
+            Formatter { cluster_id: &cluster_id, voters: InitialVoters::Standalone, records: quorum::latest_records() };
         quorum::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now).map(|_| ())
     };
     prepare().with_context(|| format!("cannot prepare {}", config.metadata_log_dir))

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Admin, connection::Feature as Levels};
 use tools::feature::{self, FeaturePlan, Update, Wanted, show_level};
-use tools_common::{List, Plan as _, Unattended};
+use tools_common::{AclExt, List, Plan as _, Unattended};
 
 use crate::{
     ask::Consent,
@@ -129,6 +129,10 @@ fn print_plan(out: &mut Out, plan: &FeaturePlan) -> Result<()> {
     out.line("")?;
     for consequence in plan.updates.iter().filter_map(Update::consequence) {
         text::wrap(consequence, WIDTH).iter().try_for_each(|line| out.line(line))?;
+    }
+    if !plan.activated_acls.is_empty() {
+        out.line("These ACLs allow an address range. They have had no effect, and will now grant access:")?;
+        plan.activated_acls.iter().try_for_each(|acl| out.line(format!("  {}", acl.sentence())))?;
     }
     mention_kraft_version(out, plan)
 }

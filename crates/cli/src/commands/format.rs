@@ -202,7 +202,7 @@ fn records(command: &Format) -> Result<Vec<MetadataRecord>> {
         (Some(_), Some(_)) => {
             bail!(Usage("--release-version and --feature metadata.version cannot be used together".into()))
         }
-        (None, level) => level.map_or(MetadataVersion::LATEST, MetadataVersion),
+        (None, level) => level.map_or(MetadataVersion::DEFAULT, MetadataVersion),
         (Some(release), None) => MetadataVersion::of_release(release)
             .filter(|version| *version <= MetadataVersion::LATEST)
             .ok_or_else(|| Usage(format!("--release-version {release}: supported releases are {}", releases())))?,
@@ -210,7 +210,7 @@ fn records(command: &Format) -> Result<Vec<MetadataRecord>> {
     quorum::records_of(version, &levels).map_err(|error| Usage(error.to_string()).into())
 }
 
-/// From the first release to the last, as `3.3-IV3 to 4.3-IV0`.
+/// From the first release to the last, as `3.3-IV3 to 4.4-IV2`.
 fn releases() -> String {
     let [first, last] = [MetadataVersion::MIN, MetadataVersion::LATEST].map(|version| version.name().unwrap_or("?"));
     format!("{first} to {last}")

@@ -16,6 +16,7 @@ mod warning;
 
 pub use alter::{AddAcls, RemoveAcls, RemovedAcls};
 pub use authorizer::AclGuard;
+pub(crate) use check::has_range;
 pub use check::{CHECK_CAVEAT, Decision, Reason, check};
 pub use host::Host;
 pub use spec::{Access, AclSpec, Principal, USER_PREFIX, parse_operation, parse_resource_type};

@@ -2,13 +2,18 @@
 
 use std::{convert::Infallible, str::FromStr};
 
-use client::{Admin, admin::AdminError, connection::Feature};
+use client::{
+    Admin,
+    admin::{AclEntry, AdminError},
+    connection::Feature,
+};
 use metadata::MetadataVersion;
 pub use metadata::controller::update_features::KRAFT_VERSION;
+use protocol::ErrorCode;
 use serde_json::{Value, json};
 use tools_common::{
-    Change, Error, Guard, List, Operation, Plan, Progress, RequiredAcl, ResultExt as _, ToJson, Value as PlanValue,
-    stale,
+    AclExt, Change, Error, Guard, List, Operation, Plan, Progress, RequiredAcl, ResultExt as _, ToJson,
+    Value as PlanValue, stale,
 };
 
 const ELR_VERSION: &str = "eligible.leader.replicas.version";
@@ -16,6 +21,21 @@ const ELR_VERSION: &str = "eligible.leader.replicas.version";
 /// The features that a broker supports, with the levels of the cluster.
 pub async fn list(admin: &Admin) -> Result<List<Feature>, AdminError> {
     Ok(List::new("features", admin.features().await?))
+}
+
+/// The lowest level if the cluster reports none, as with ZooKeeper.
+pub(crate) async fn metadata_version(admin: &Admin) -> Result<MetadataVersion, AdminError> {
+    let feature = admin.features().await?.into_iter().find(|feature| feature.name == MetadataVersion::FEATURE);
+    Ok(feature.map_or(MetadataVersion::MIN, |feature| MetadataVersion(feature.level)))
+}
+
+/// The stored ACLs that allow an address range.
+async fn range_grants(admin: &Admin) -> Result<Vec<AclEntry>, Error> {
+    let acls = match admin.acls(None).await {
+        Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::SECURITY_DISABLED => Vec::new(),
+        acls => acls.requires([RequiredAcl::cluster(Operation::Describe)])?,
+    };
+    Ok(acls.into_iter().filter(|acl| acl.is_allow() && crate::acl::has_range(acl)).collect())
 }
 
 /// A level for people. Those of `metadata.version` also have the name of their release.
@@ -55,6 +75,10 @@ pub struct Update {
 }
 
 impl Update {
+    fn enables_range_grants(&self) -> bool {
+        self.name == MetadataVersion::FEATURE && (self.from + 1..=self.to).contains(&MetadataVersion::ACL_RANGES.0)
+    }
+
     /// What a user has to know before.
     #[must_use]
     pub fn consequence(&self) -> Option<&'static str> {
@@ -73,6 +97,7 @@ impl Update {
             }
             "group.version" if self.to == 0 => Some("Consumers with group.protocol=consumer can no longer join."),
             "share.version" if self.to == 0 => Some("Share groups stop working."),
+            "share.version" if self.to == 1 && !is_upgrade => Some("Share groups stop writing dead letters."),
             "streams.version" if self.to == 0 => Some("Applications with group.protocol=streams can no longer join."),
             _ => None,
         }
@@ -101,6 +126,8 @@ impl Guard for FeatureGuard {}
 pub struct FeaturePlan {
     pub updates: Vec<Update>,
     pub is_downgrade: bool,
+    /// The ACLs that have had no effect, and grant access at the new `metadata.version`.
+    pub activated_acls: Vec<AclEntry>,
     /// Whether the plan is for all features, and leaves out `kraft.version`, which needs changes of the nodes' files.
     pub leaves_kraft_version: bool,
     pub is_applied: bool,
@@ -139,7 +166,9 @@ impl FeaturePlan {
             }
         }
         updates.retain(|update| update.from != update.to);
-        let plan = Self { updates, is_downgrade, leaves_kraft_version, is_applied: false };
+        let activated_acls =
+            if updates.iter().any(Update::enables_range_grants) { range_grants(admin).await? } else { Vec::new() };
+        let plan = Self { updates, is_downgrade, activated_acls, leaves_kraft_version, is_applied: false };
         plan.ask(admin, true).await?;
         Ok(plan)
     }
@@ -209,6 +238,10 @@ impl ToJson for FeaturePlan {
                 "consequence": update.consequence(),
             })
         });
-        json!({ "executed": self.is_applied, "features": updates.collect::<Value>() })
+        json!({
+            "executed": self.is_applied,
+            "features": updates.collect::<Value>(),
+            "activated_acls": self.activated_acls.iter().map(ToJson::to_json).collect::<Value>(),
+        })
     }
 }

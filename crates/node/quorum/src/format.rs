@@ -77,7 +77,7 @@ pub enum InitialVoters {
     Elsewhere,
 }
 
-pub use bootstrap::{default_records, records_of};
+pub use bootstrap::{default_records, latest_records, records_of};
 
 /// What became of one directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

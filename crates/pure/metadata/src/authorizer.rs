@@ -4,8 +4,8 @@
 //! kind (`*`), or a prefix of their names. One that denies beats all that allow. Some operations imply others: the
 //! right to read a topic includes the right to describe it.
 //!
-//! The host can be an address range. Such denials always apply. Such grants need a `metadata.version` that Milena does
-//! not support yet: earlier releases stored and ignored them, and upgrading a node must not grant access.
+//! The host can be an address range. Such denials always apply. Such grants need `metadata.version` 4.4-IV1, because
+//! earlier releases stored and ignored them, and upgrading a node must not grant access.
 //!
 //! A question looks only at the ACLs of the principal and of `User:*`: at the name, at `*`, and at the prefixes of the
 //! name, the longest first. So it takes microseconds, however many ACLs there are.
@@ -233,12 +233,12 @@ pub(crate) fn range(acl: &Acl) -> Option<Network> {
     Network::of_acl_host(&acl.host.to_text())
 }
 
-fn is_from(acl: &Acl, host: &str) -> bool {
-    let is_in_range = || range(acl).is_some_and(|range| host.parse().is_ok_and(|address| range.contains(address)));
-    acl.host == *ANY || acl.host == *host || !is_allow(acl) && is_in_range()
-}
-
 impl AclsImage {
+    fn is_from(&self, acl: &Acl, host: &str) -> bool {
+        let is_in_range = || range(acl).is_some_and(|range| host.parse().is_ok_and(|address| range.contains(address)));
+        acl.host == *ANY || acl.host == *host || (self.has_range_grants() || !is_allow(acl)) && is_in_range()
+    }
+
     /// Whether `asker` may do something. `by_default`: `allow.everyone.if.no.acl.found`.
     #[must_use]
     pub fn decide(&self, asker: Asker<'_>, operation: Operation, resource: Resource<'_>, by_default: bool) -> Verdict {
@@ -260,7 +260,7 @@ impl AclsImage {
         resource: Resource<'_>,
     ) -> Option<Verdict> {
         let applies = |acl: &&Arc<Acl>| {
-            is_from(acl, asker.host)
+            self.is_from(acl, asker.host)
                 && covers(acl, operation)
                 && acl.resource_name.as_bytes().starts_with(namespace.as_bytes())
         };
@@ -287,9 +287,9 @@ impl AclsImage {
             (acl.resource_type, acl.pattern_type, acl.resource_name.as_bytes(), acl.operation)
         }
         let all = || [asker.principal, EVERYONE].into_iter().flat_map(|principal| self.all_of_principal(principal));
-        let granted_here = all().filter(|acl| is_allow(acl) && is_from(acl, asker.host)).map(|acl| grant(acl));
+        let granted_here = all().filter(|acl| is_allow(acl) && self.is_from(acl, asker.host)).map(|acl| grant(acl));
         let granted_here = granted_here.collect::<protocol::sorted::SortedSet<_>>();
-        let is_host_denial = |acl: &Acl| acl.host != *ANY && is_from(acl, asker.host);
+        let is_host_denial = |acl: &Acl| acl.host != *ANY && self.is_from(acl, asker.host);
         all().any(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { is_host_denial(acl) })
     }
 
@@ -305,7 +305,7 @@ impl AclsImage {
         let operations = [Operation::Write.code(), Operation::All.code()];
         let principals = if asker.principal == EVERYONE { vec![EVERYONE] } else { vec![asker.principal, EVERYONE] };
         let fitting = principals.iter().flat_map(|principal| self.of_principal(principal, ResourceKind::Topic));
-        let fitting = fitting.filter(|acl| is_from(acl, asker.host) && operations.contains(&acl.operation));
+        let fitting = fitting.filter(|acl| self.is_from(acl, asker.host) && operations.contains(&acl.operation));
         let (allowing, denying): (Vec<_>, Vec<_>) = fitting.partition(|acl| is_allow(acl));
         let is_prefixed = |acl: &Acl| acl.pattern_type == PatternType::Prefixed.code();
         let is_any = |acl: &&Arc<Acl>| !is_prefixed(acl) && acl.resource_name == *ANY;

@@ -112,7 +112,12 @@ impl Image {
                 self.name_changes.topic_changed(&topic.name);
             }
             MetadataRecord::Config(r) => self.configs.replay(&r, delta)?,
-            MetadataRecord::FeatureLevel(r) => Arc::make_mut(&mut self.features).replay(&r, delta),
+            MetadataRecord::FeatureLevel(r) => {
+                Arc::make_mut(&mut self.features).replay(&r, delta);
+                if self.acls.set_range_grants(self.metadata_version() >= MetadataVersion::ACL_RANGES) {
+                    self.name_changes = self.name_changes.after_gap();
+                }
+            }
             MetadataRecord::ProducerIds(r) => {
                 self.next_producer_id = Some(NextProducerId {
                     id: r.next_producer_id,

@@ -12,24 +12,26 @@ use std::fmt;
 pub struct MetadataVersion(pub i16);
 
 /// The names of the levels in Kafka's tools, beginning with the lowest one that Kafka 4 supports.
-const NAMES: [&str; 25] = [
+const NAMES: [&str; 28] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
     "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",
-    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0",
+    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0",
 ];
 
 /// The levels that brought new metadata, which earlier levels cannot keep.
-const WITH_NEW_METADATA: [i16; 9] = [7, 8, 11, 13, 14, 15, 17, 23, 30];
+const WITH_NEW_METADATA: [i16; 11] = [7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
 impl MetadataVersion {
     /// The name of this feature.
     pub const FEATURE: &'static str = "metadata.version";
     /// The lowest level that Kafka 4 supports.
     pub const MIN: Self = Self(7);
-    /// The latest stable level, 4.3-IV0.
-    pub const LATEST: Self = Self(30);
-    /// The latest level that `unstable.feature.versions.enable` permits, 4.4-IV0.
-    pub const UNSTABLE: Self = Self(31);
+    /// The level of a cluster that is formatted without one, 4.3-IV0. Every release of Milena can join that cluster.
+    pub const DEFAULT: Self = Self(30);
+    /// The latest stable level, 4.4-IV2.
+    pub const LATEST: Self = Self(33);
+    /// The latest level that `unstable.feature.versions.enable` permits, 4.5-IV0.
+    pub const UNSTABLE: Self = Self(34);
     /// The level from which ACLs can allow an address range, 4.4-IV1.
     pub const ACL_RANGES: Self = Self(32);
 
@@ -96,6 +98,12 @@ impl MetadataVersion {
         self >= Self(30)
     }
 
+    /// Controllers can be unregistered (KIP-1312).
+    #[must_use]
+    pub fn has_controller_unregistration(self) -> bool {
+        self >= Self(33)
+    }
+
     /// Records can be grouped in a transaction (KIP-868).
     pub(crate) fn has_transactions(self) -> bool {
         self >= Self(13)
@@ -125,14 +133,14 @@ mod tests {
         for (level, name) in [(7, "3.3-IV3"), (17, "3.7-IV2"), (23, "4.0-IV1"), (30, "4.3-IV0"), (31, "4.4-IV0")] {
             assert_eq!(MetadataVersion(level).name(), Some(name));
         }
-        let releases = [("3.3", 7), ("3.7-IV1", 16), ("3.7", 19), ("3.9.2", 21), ("4.3", 30), ("4.4-IV0", 31)];
+        let releases = [("3.3", 7), ("3.7-IV1", 16), ("3.7", 19), ("3.9.2", 21), ("4.3", 30), ("4.4", 33)];
         for (release, level) in releases {
             assert_eq!(MetadataVersion::of_release(release), Some(MetadataVersion(level)), "{release}");
         }
-        for release in ["", "3", "3.2", "4.4", "3.", "4.3-IV9"] {
+        for release in ["", "3", "3.2", "4.5", "3.", "4.3-IV9"] {
             assert_eq!(MetadataVersion::of_release(release), None, "{release}");
         }
-        for level in [i16::MIN, -1, 0, 6, 32, i16::MAX] {
+        for level in [i16::MIN, -1, 0, 6, 35, i16::MAX] {
             assert_eq!(MetadataVersion(level).name(), None);
         }
     }

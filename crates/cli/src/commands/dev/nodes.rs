@@ -261,7 +261,7 @@ fn prepare(
         let found = restore::find(&configs[0], None)?;
         let brokers = nodes.iter().map(|node| BrokerId(node.id())).collect::<Vec<_>>();
         for config in &configs {
-            restore::format(config, &found, &brokers, InitialVoters::Elsewhere, quorum::default_records())?;
+            restore::format(config, &found, &brokers, InitialVoters::Elsewhere, quorum::latest_records())?;
         }
         command.say(&restore::report(&found));
         return Ok((nodes, found.cluster_id));
@@ -270,7 +270,7 @@ fn prepare(
     let now = runtime::Clock::start().now().wall;
     for config in &configs {
         let what =
-            Formatter { cluster_id: &cluster_id, voters: InitialVoters::Elsewhere, records: quorum::default_records() };
+            Formatter { cluster_id: &cluster_id, voters: InitialVoters::Elsewhere, records: quorum::latest_records() };
         quorum::format(&OsDisk, config, &what, true, &mut runtime::new_uuid, now)
             .with_context(|| format!("cannot prepare {}", config.metadata_log_dir))?;
     }

@@ -1,11 +1,11 @@
 //! Evaluates a list of ACLs with the brokers' own code, so that explanations cannot drift from real decisions.
 
 use metadata::{
-    Delta, Image,
+    Delta, Image, MetadataVersion,
     authorizer::{Acl, Asker, Operation, Resource, Rule},
     image::ReplayError,
 };
-use protocol::types::Uuid;
+use protocol::{stored::metadata::FeatureLevelRecord, types::Uuid};
 use tools_common::Guard;
 
 use super::AclEntry;
@@ -25,8 +25,10 @@ pub(super) struct Authorizer<'a> {
 }
 
 impl<'a> Authorizer<'a> {
-    pub(super) fn new(acls: &'a [AclEntry]) -> Result<Self, AclGuard> {
+    pub(super) fn new(acls: &'a [AclEntry], version: MetadataVersion) -> Result<Self, AclGuard> {
         let mut image = Image::default();
+        let level = FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), feature_level: version.0 };
+        image.replay(level.into(), &mut Delta::default()).map_err(AclGuard::Unreadable)?;
         for (position, acl) in (1u128..).zip(acls) {
             let record = Acl {
                 id: Uuid(position.to_be_bytes()),

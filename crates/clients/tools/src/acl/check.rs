@@ -3,6 +3,7 @@
 use std::{fmt, net::IpAddr};
 
 use client::Admin;
+use metadata::MetadataVersion;
 use metadata::authorizer::{self, ANY, Asker, Operation, Resource, ResourceKind};
 use serde_json::{Value, json};
 use tools_common::{AclExt as _, Error, ToJson, host_clause, resource_type_name};
@@ -30,6 +31,8 @@ pub enum Reason {
     Acl(AclEntry),
     /// No ACL matches. The closest one often reveals a typo.
     NoMatch { closest: Option<AclEntry> },
+    /// No ACL matches, and the closest one allows an address range, which `metadata.version` does not support.
+    InactiveGrant(AclEntry),
 }
 
 /// One decision for each operation that `access` consists of.
@@ -40,17 +43,19 @@ pub async fn check(
     access: &Access,
 ) -> Result<Vec<Decision>, Error> {
     let host = host.map(Host::address).transpose()?;
-    Ok(decide(&list(admin, None).await?, principal, host, access)?)
+    let version = crate::feature::metadata_version(admin).await?;
+    Ok(decide(&list(admin, None).await?, version, principal, host, access)?)
 }
 
 pub(super) fn decide(
     acls: &[AclEntry],
+    version: MetadataVersion,
     principal: &Principal,
     host: Option<IpAddr>,
     access: &Access,
 ) -> Result<Vec<Decision>, AclGuard> {
     let host = host.map_or_else(|| ANY.to_owned(), authorizer::host);
-    let (authorizer, client) = (Authorizer::new(acls)?, Asker { principal: principal.as_str(), host: &host });
+    let (authorizer, client) = (Authorizer::new(acls, version)?, Asker { principal: principal.as_str(), host: &host });
     let decisions = access.operations().into_iter().map(|(operation, resource)| Decision {
         principal: principal.clone(),
         host: host.clone(),
@@ -59,10 +64,17 @@ pub(super) fn decide(
         name: resource.name.to_owned(),
         reason: match authorizer.deciding_acl(client, operation, resource) {
             Some(acl) => Reason::Acl(acl.clone()),
-            None => Reason::NoMatch { closest: closest(acls, principal, operation, resource).cloned() },
+            None => match closest(acls, principal, operation, resource).cloned() {
+                Some(acl) if has_range(&acl) && version < MetadataVersion::ACL_RANGES => Reason::InactiveGrant(acl),
+                closest => Reason::NoMatch { closest },
+            },
         },
     });
     Ok(decisions.collect())
+}
+
+pub(crate) fn has_range(acl: &AclEntry) -> bool {
+    matches!(acl.host.parse(), Ok(Host::Range(_)))
 }
 
 /// The ACL that comes closest to allowing the operation. A matching name counts more than a matching operation.
@@ -111,22 +123,25 @@ impl fmt::Display for Decision {
         match reason {
             Reason::Acl(acl) if self.is_exact_match(acl) => write!(f, "{answer}: an ACL states that {reason}"),
             Reason::Acl(_) => write!(f, "{answer}: {verdict}, because an ACL states that {reason}"),
-            Reason::NoMatch { .. } => write!(f, "{answer}: {verdict}: {reason}"),
+            Reason::NoMatch { .. } | Reason::InactiveGrant(_) => write!(f, "{answer}: {verdict}: {reason}"),
         }
     }
 }
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_range = |acl: &AclEntry| matches!(acl.host.parse(), Ok(Host::Range(_)));
         match self {
-            Self::Acl(acl) if is_range(acl) => {
+            Self::Acl(acl) if has_range(acl) => {
                 write!(f, "{} (older Milena releases and Apache Kafka before 4.4 ignore ranges)", acl.sentence())
             }
             Self::Acl(acl) => f.write_str(&acl.sentence()),
             Self::NoMatch { closest: None } => f.write_str("no ACL allows it"),
-            Self::NoMatch { closest: Some(acl) } if is_range(acl) => {
-                write!(f, "no ACL allows it. Milena ignores this grant to an address range: {}", acl.sentence())
+            Self::InactiveGrant(acl) => {
+                write!(
+                    f,
+                    "no ACL allows it. This grant to an address range requires metadata.version 4.4-IV1: {}",
+                    acl.sentence()
+                )
             }
             Self::NoMatch { closest: Some(acl) } => write!(f, "no ACL allows it. Closest match: {}", acl.sentence()),
         }

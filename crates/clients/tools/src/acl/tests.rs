@@ -63,12 +63,21 @@ fn a_decision_cites_the_deciding_or_the_closest_acl() {
             format!("{no} no ACL allows it. Closest match: User:a may read topic t from 10.0.0.5"),
         ),
     ] {
-        let decisions = check::decide(&spec.entries(), &Principal::user("a"), None, &topic(Read, "t")).unwrap();
+        let decisions = check::decide(
+            &spec.entries(),
+            metadata::MetadataVersion::LATEST,
+            &Principal::user("a"),
+            None,
+            &topic(Read, "t"),
+        )
+        .unwrap();
         assert_eq!(decisions[0].to_string(), expected);
     }
     let spec = allow("a", Access::Cluster(Describe));
     assert_eq!(
-        check::decide(&spec.entries(), &spec.principal, None, &spec.access).unwrap().to_json(),
+        check::decide(&spec.entries(), metadata::MetadataVersion::LATEST, &spec.principal, None, &spec.access)
+            .unwrap()
+            .to_json(),
         json!([{ "allowed": true, "operation": "describe", "on": "the cluster", "why": "User:a may describe cluster" }])
     );
 }

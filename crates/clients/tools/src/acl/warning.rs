@@ -67,8 +67,8 @@ impl fmt::Display for AclWarning {
                 write!(f, "the * in '{name}' is not a wildcard: ACLs match literal names unless you use --prefix")
             }
             Self::RangeGrantIgnored => f.write_str(
-                "this ACL grants nothing, because Milena can deny an address range, but not allow one yet; allow each \
-                 address instead",
+                "this ACL grants nothing, because allowing an address range requires metadata.version 4.4-IV1; run \
+                 `milena feature upgrade`, or allow each address",
             ),
             Self::RangeDenialUnconfirmed(nodes) => write!(
                 f,
@@ -150,7 +150,7 @@ fn has_literal_asterisk(name: &str) -> bool {
 
 /// The access that the `removed` ACLs granted, and that remains possible without them.
 pub(super) fn remaining_access(removed: &[AclEntry], remaining: &[AclEntry]) -> Result<Vec<AclWarning>, AclGuard> {
-    let authorizer = Authorizer::new(remaining)?;
+    let authorizer = Authorizer::new(remaining, MetadataVersion::LATEST)?;
     let mut warnings = Vec::new();
     for acl in removed.iter().filter(|acl| acl.is_allow()) {
         let Some(kind) = ResourceKind::from_code(acl.resource_type) else { continue };

@@ -91,7 +91,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Nodes 1 to `count`, all of them voters, that have just been started.
     pub(crate) fn new(count: i32, settings: &[(&'static str, &'static str)]) -> Self {
-        Self::of_level(MetadataVersion::LATEST, count, settings)
+        Self::of_level(MetadataVersion::DEFAULT, count, settings)
     }
 
     /// The same, of a cluster that was formatted with this `metadata.version`.

@@ -98,7 +98,7 @@ fn an_address_stands_in_acls_as_java_writes_it() {
 }
 
 #[test]
-fn a_range_denies_exactly_its_addresses_and_grants_nothing() {
+fn a_range_applies_to_exactly_its_addresses_and_grants_nothing_before_4_4_iv1() {
     for (range, inside, outside) in [
         ("127.0.0.0/24", "127.0.0.0 127.0.0.255 ::ffff:127.0.0.1", "126.255.255.255 127.0.1.0 ::1"),
         ("127.0.0.77/24", "127.0.0.1", "127.0.1.77"),
@@ -110,7 +110,12 @@ fn a_range_denies_exactly_its_addresses_and_grants_nothing() {
     ] {
         assert!(is_valid_host(range));
         let denying = image(&format!("allow User:a ALL literal t; deny User:* WRITE literal t from {range}")).acls;
-        let granting = image(&format!("allow User:a ALL literal t from {range}")).acls;
+        let mut upgraded = image(&format!("allow User:a ALL literal t from {range}"));
+        let granting = upgraded.acls.clone();
+        let level =
+            protocol::stored::metadata::FeatureLevelRecord { name: "metadata.version".into(), feature_level: 32 };
+        upgraded.replay(level.into(), &mut crate::Delta::default()).unwrap();
+        assert_eq!([&granting, &upgraded.acls].map(|acls| acls.ranges().ignored_grants), [1, 0]);
         for (addresses, is_denied) in [(inside, true), (outside, false)] {
             for address in addresses.split(' ') {
                 let asker = Asker { principal: "User:a", host: &host(address.parse().unwrap()) };
@@ -119,6 +124,8 @@ fn a_range_denies_exactly_its_addresses_and_grants_nothing() {
                 let denials =
                     [!allows(&denying), !denying.may_write_anywhere(asker, false), denying.restricts_host(asker)];
                 assert_eq!(denials, [is_denied; 3], "{address} and {range}");
+                let grants = [allows(&upgraded.acls), upgraded.acls.may_write_anywhere(asker, false)];
+                assert_eq!(grants, [is_denied; 2], "{address} and {range}");
                 assert!(!allows(&granting) && !granting.may_write_anywhere(asker, false), "{address} and {range}");
             }
         }

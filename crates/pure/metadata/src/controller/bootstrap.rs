@@ -37,9 +37,15 @@ pub enum ActivationError {
     Bootstrap(ReplayError),
 }
 
-/// The records that a formatter writes for the latest level, as `kafka-storage format` does.
+/// The records that a formatter writes unless it is given levels.
 #[must_use]
 pub fn default_records() -> Vec<MetadataRecord> {
+    records_of(MetadataVersion::DEFAULT, &SortedMap::new()).expect("its own levels fit together")
+}
+
+/// The records for a cluster with every feature, which older nodes cannot join.
+#[must_use]
+pub fn latest_records() -> Vec<MetadataRecord> {
     records_of(MetadataVersion::LATEST, &SortedMap::new()).expect("its own levels fit together")
 }
 

@@ -1,6 +1,6 @@
 //! The features that this version supports, and whether it can run a cluster with given feature levels.
 //!
-//! They are those of Apache Kafka 4.3: a node whose range lacks a finalized level is refused.
+//! They are those of Apache Kafka 4.4: a node whose range lacks a finalized level is refused.
 //!
 //! Source: Kafka `Feature`, `FeatureControlManager`, `QuorumFeatures`.
 
@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::{
     MetadataVersion,
-    image::{FeaturesImage, SupportedFeatures, features::ELR_VERSION},
+    image::{FeaturesImage, SupportedFeatures, features::{ELR_VERSION, SHARE_VERSION}},
 };
 
 /// The supported levels of each feature. `unstable` is `unstable.feature.versions.enable`.
@@ -21,7 +21,7 @@ pub fn supported(unstable: bool) -> SupportedFeatures {
         ("group.version", 0..=1),
         ("transaction.version", 0..=2),
         (ELR_VERSION, 0..=1),
-        ("share.version", 0..=1),
+        (SHARE_VERSION, 0..=2),
         ("streams.version", 0..=1),
     ]
     .map(|(name, levels)| (name.to_owned(), levels))
@@ -54,7 +54,7 @@ pub(super) fn initial(version: MetadataVersion) -> [(&'static str, i16); 5] {
     [
         (ELR_VERSION, since(26, 1)),
         ("group.version", since(22, 1)),
-        ("share.version", since(28, 1)),
+        (SHARE_VERSION, since(28, 1).max(since(31, 2))),
         ("streams.version", since(29, 1)),
         ("transaction.version", since(24, 2)),
     ]
@@ -121,28 +121,28 @@ mod tests {
     }
 
     #[test]
-    fn the_levels_from_kafka_3_3_to_4_3_are_fine_and_those_of_4_4_where_unstable_ones_are_asked_for() {
+    fn the_levels_from_kafka_3_3_to_4_4_are_supported() {
         let formatted = [
             ("eligible.leader.replicas.version", 1),
             ("group.version", 1),
-            ("share.version", 1),
+            ("share.version", 2),
             ("streams.version", 1),
             ("transaction.version", 2),
         ];
-        assert_eq!(check(&at(30, &formatted), false), Ok(()));
+        assert_eq!(check(&at(33, &formatted), false), Ok(()));
         assert_eq!(check(&at(30, &[]), true), Ok(()));
         assert_eq!(check(&at(7, &[]), false), Ok(()));
-        assert_eq!(check(&at(31, &[]), true), Ok(()));
+        assert_eq!(check(&at(34, &[]), true), Ok(()));
         assert_eq!(check(&FeaturesImage::default(), false), Ok(()));
     }
 
     #[test]
     fn any_other_level_is_refused_by_its_name() {
         for (features, unstable, text) in [
-            (at(6, &[]), true, "metadata.version is 6; this version requires 7 to 31"),
-            (at(31, &[]), false, "metadata.version is 31 (4.4-IV0); this version requires 7 to 30 (or set unstable"),
-            (at(32, &[]), true, "metadata.version is 32; this version requires 7 to 31"),
-            (at(30, &[("share.version", 2)]), false, "share.version is 2; this version requires 0 to 1"),
+            (at(6, &[]), true, "metadata.version is 6; this version requires 7 to 34"),
+            (at(34, &[]), false, "metadata.version is 34 (4.5-IV0); this version requires 7 to 33 (or set unstable"),
+            (at(35, &[]), true, "metadata.version is 35; this version requires 7 to 34"),
+            (at(30, &[("share.version", 3)]), false, "share.version is 3; this version requires 0 to 2"),
             (at(30, &[("kept.secret", 1)]), false, "kept.secret is 1, a feature that this version does not support"),
         ] {
             let error = check(&features, unstable).unwrap_err().to_string();

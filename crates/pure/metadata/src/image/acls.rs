@@ -36,6 +36,8 @@ pub struct AclsImage {
     /// How many topic ACLs apply to only one host.
     host_specific: usize,
     ranges: AclRanges,
+    /// Whether `metadata.version` lets an ACL allow an address range.
+    has_range_grants: bool,
 }
 
 impl PartialEq for AclsImage {
@@ -120,7 +122,16 @@ impl AclsImage {
     /// How many ACLs name an address range.
     #[must_use]
     pub fn ranges(&self) -> AclRanges {
-        self.ranges
+        AclRanges { ignored_grants: if self.has_range_grants { 0 } else { self.ranges.ignored_grants }, ..self.ranges }
+    }
+
+    pub(crate) fn has_range_grants(&self) -> bool {
+        self.has_range_grants
+    }
+
+    /// Returns whether that changes the effect of any ACL.
+    pub(super) fn set_range_grants(&mut self, are_enabled: bool) -> bool {
+        std::mem::replace(&mut self.has_range_grants, are_enabled) != are_enabled && self.ranges.ignored_grants > 0
     }
 
     fn range_count(&mut self, acl: &Acl) -> &mut usize {

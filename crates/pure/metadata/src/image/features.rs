@@ -11,6 +11,8 @@ use crate::{MetadataRecord, MetadataVersion};
 
 /// Eligible leader replicas (KIP-966).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
+/// Share groups (KIP-932), and from level 2 on their dead-letter queues (KIP-1191).
+pub const SHARE_VERSION: &str = "share.version";
 /// The feature that says where the voters of the metadata quorum are defined.
 pub const KRAFT_VERSION: &str = "kraft.version";
 
@@ -43,6 +45,12 @@ impl FeaturesImage {
     #[must_use]
     pub fn has_elr(&self) -> bool {
         self.level(ELR_VERSION) > 0
+    }
+
+    /// Whether share groups write to their dead-letter topics.
+    #[must_use]
+    pub fn has_dead_letters(&self) -> bool {
+        self.level(SHARE_VERSION) >= 2
     }
 
     pub(super) fn replay(&mut self, record: &FeatureLevelRecord<'_>, delta: &mut Delta) {

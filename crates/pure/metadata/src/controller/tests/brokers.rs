@@ -43,7 +43,7 @@ fn an_empty_log_begins_as_kafkas_does() {
     world.apply(outcome);
     assert_eq!(world.log_end, 12);
     let image = world.controller.image();
-    assert_eq!(image.metadata_version(), MetadataVersion::LATEST);
+    assert_eq!(image.metadata_version(), MetadataVersion::DEFAULT);
     assert_eq!(world.controller.layers().int("min.insync.replicas"), 1);
     assert!(image.features.has_elr());
 }
@@ -62,7 +62,7 @@ fn a_transaction_that_a_dead_controller_left_open_is_aborted() {
     assert_eq!(names(&outcome.records)[..2], ["AbortTransactionRecord", "BeginTransactionRecord"]);
     world.apply(outcome);
     assert_eq!(world.controller.transaction_began_at(), None);
-    assert_eq!(world.controller.image().metadata_version(), MetadataVersion::LATEST);
+    assert_eq!(world.controller.image().metadata_version(), MetadataVersion::DEFAULT);
 }
 
 #[test]

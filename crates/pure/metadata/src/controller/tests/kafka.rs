@@ -57,7 +57,7 @@ fn heartbeat(controller: &Controller, want_shut_down: bool) -> Vec<MetadataRecor
 fn every_record_of_kafkas_is_read_and_written_byte_for_byte() {
     for (offset, value) in kafkas_log() {
         let record = MetadataRecord::decode(&value).unwrap();
-        assert_eq!(record.encode(MetadataVersion::LATEST).unwrap(), value, "{record:?} at {offset}");
+        assert_eq!(record.encode(MetadataVersion::DEFAULT).unwrap(), value, "{record:?} at {offset}");
     }
 }
 

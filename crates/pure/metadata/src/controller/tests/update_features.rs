@@ -60,9 +60,9 @@ fn a_cluster_is_upgraded_and_goes_back_only_where_nothing_is_lost() {
 fn levels_that_a_node_does_not_support_are_refused() {
     let mut world = at(24);
     for (feature, level, upgrade_type, text) in [
-        ("metadata.version", 31, UPGRADE, "Local controller 1 only supports versions 7-30"),
-        ("metadata.version", 6, SAFE_DOWNGRADE, "Local controller 1 only supports versions 7-30"),
-        ("share.version", 2, UPGRADE, "Local controller 1 only supports versions 0-1"),
+        ("metadata.version", 34, UPGRADE, "Local controller 1 only supports versions 7-33"),
+        ("metadata.version", 6, SAFE_DOWNGRADE, "Local controller 1 only supports versions 7-33"),
+        ("share.version", 3, UPGRADE, "Local controller 1 only supports versions 0-2"),
         ("no.version", 0, UPGRADE, "Local controller 1 does not support this feature"),
         ("share.version", -1, UPGRADE, "less than 0"),
         ("share.version", 1, 0, "upgrade type"),
