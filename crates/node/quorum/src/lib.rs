@@ -18,9 +18,11 @@ pub use controller::{
     auto_join::AutoJoin,
     registration::{RegistrationManager, controller_registration},
 };
-pub use format::{FormatError, Formatted, Formatter, InitialVoters, VoterSet, default_records, format, latest_records, records_of};
+pub use format::{
+    FormatError, Formatted, Formatter, InitialVoters, VoterSet, default_records, format, latest_records, records_of,
+};
 pub use metadata_log::{
-    AppendFailed, LoadError, Quorum, QuorumEvent, QuorumOverview, check_voters,
+    AppendFailed, LoadError, Quorum, QuorumEvent, QuorumOverview, check_levels, check_voters,
     contacts::Contact,
     load_quorum,
     messages::RequestOrigin,

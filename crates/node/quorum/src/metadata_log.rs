@@ -45,6 +45,7 @@ mod comparison;
 pub(crate) mod contacts;
 mod disk_space;
 mod inspection;
+mod levels;
 mod load;
 mod load_error;
 mod marks;
@@ -62,6 +63,7 @@ use commit_latency::Commits;
 use messages::LocalReplica;
 use raft_client::Exchange;
 
+pub use levels::check_levels;
 pub use load::{load_quorum, replay_batch};
 pub use load_error::LoadError;
 pub use overview::QuorumOverview;

@@ -18,7 +18,11 @@ use storage::{Checkpoint, LogDir, disk::Disk, files, log_dir::RawTail};
 
 use super::{
     LoadError,
-    load::{QUORUM_STATE_BYTES_MAX, SNAPSHOT_BYTES_MAX, list_snapshots, partition, read_snapshot, static_voters},
+    levels::Levels,
+    load::{
+        QUORUM_STATE_BYTES_MAX, SNAPSHOT_BYTES_MAX, list_snapshots, partition, read_snapshot, replay_batch,
+        static_voters,
+    },
     marks::{self, read_optional},
     static_voters::Configured,
     sync_mark,
@@ -125,13 +129,19 @@ impl Inspection {
         state.static_voters = configured.as_ref().map_or(StaticVoters::Unchanged, Configured::status);
         // Only the first leader of a cluster uses these records.
         let may_found_cluster = config.roles.controller && control.next_offset() == Offset::ZERO;
-        let bootstrap = match read_bootstrap(log_dir) {
+        // Kafka 4.4 leaves them in the first snapshot (KIP-1170). They are not committed until they are in the log.
+        let is_formatted = snapshot.0.end == Offset::ZERO && !builds_on_snapshot(&tail.bytes[..len]);
+        let formatted = if is_formatted { std::mem::take(&mut snapshot.1).to_records() } else { Vec::new() };
+        let bootstrap = match if formatted.is_empty() { read_bootstrap(log_dir) } else { Ok(formatted) } {
             Err(error @ LoadError::Content { .. }) if !may_found_cluster => {
                 tracing::warn!(target: LOG_TARGET, %error, "ignoring a corrupt file that only a new cluster needs");
                 Vec::new()
             }
             read => read?,
         };
+        let mut levels = Levels::of(&snapshot.1);
+        levels.read_log(&tail.bytes[..len], from.1);
+        levels.or_bootstrap(if config.roles.controller { &bootstrap } else { &[] }).check(config)?;
         let is_restored = bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_)));
         let trace = if control.next_offset() == Offset::ZERO { trace(is_restored) } else { None };
         state.had_metadata = trace.is_some();
@@ -184,6 +194,21 @@ impl Inspection {
             StartError::UnconfirmedVoters => self.configured.and_then(Configured::error).expect("the lists differ"),
         }
     }
+}
+
+/// Whether a log lacks the bootstrap records at its start. Milena 0.2.0 took those of the first snapshot as committed,
+/// and its log makes sense only on top of them.
+fn builds_on_snapshot(mut log: &[u8]) -> bool {
+    let mut first = None;
+    while let (None, Ok(Some((batch, rest)))) = (&first, next_batch(log)) {
+        let mut note = |_, record| {
+            first.get_or_insert(record);
+            Ok(())
+        };
+        _ = replay_batch(&mut note, &batch, Offset::ZERO);
+        log = rest;
+    }
+    matches!(first, Some(record) if !matches!(record, MetadataRecord::BeginTransaction(_) | MetadataRecord::FeatureLevel(_)))
 }
 
 fn load_batches(control: &mut ControlState, mut bytes: &[u8]) -> Result<(), LoadError> {

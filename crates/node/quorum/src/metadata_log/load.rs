@@ -34,8 +34,8 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, marks,
-    messages::LocalReplica, sync_mark::SyncMarkFile,
+    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, levels,
+    marks, messages::LocalReplica, sync_mark::SyncMarkFile,
 };
 
 const LOG_TARGET: &str = "milena_broker::quorum::load";
@@ -396,10 +396,15 @@ pub(super) fn read_snapshot(
     let snapshot = Snapshot::read(&bytes).map_err(|error| damaged(error.to_string()))?;
     each(&snapshot).map_err(wrong)?;
     let mut image = Image::default();
-    for value in snapshot.records() {
+    let replayed = snapshot.records().try_for_each(|value| {
         let record = MetadataRecord::decode(value).map_err(|error| wrong(error.to_string()))?;
-        image.replay(record, &mut Delta::default()).map_err(|error| wrong(error.to_string()))?;
+        image.replay(record, &mut Delta::default()).map_err(|error| wrong(error.to_string()))
+    });
+    // The formatter's levels count only if this node founds the cluster.
+    if id != SnapshotId::BOOTSTRAP {
+        levels::check_known(&image.features)?;
     }
+    replayed?;
     Ok((
         MetadataPosition { end: id.end_offset, appended_at: snapshot.last_contained_log_timestamp, epoch: id.epoch },
         image,
@@ -432,7 +437,7 @@ impl Quorum {
             metadata_cache.note_brokers(&image, Timestamp::NONE, mark);
         }
         let (mut loader, covered) = (Loader::resume(image), mark.end);
-        self.replay(covered, high_watermark, |batch| {
+        let replayed = self.replay(covered, high_watermark, |batch| {
             let mut is_about_brokers = false;
             let mut replay = |offset, record: MetadataRecord| {
                 is_about_brokers |= matches!(
@@ -454,7 +459,11 @@ impl Quorum {
                 false => metadata_cache.note_time(mark),
             }
             Ok(())
-        })?;
+        });
+        if delta.features_changed {
+            levels::check_known(&loader.image().features)?;
+        }
+        replayed?;
         // The next call reads the open transaction again from its beginning.
         mark.end = loader.transaction_began_at().unwrap_or(mark.end);
         Ok(Some(CommittedMetadata { mark, image: loader.image().clone(), delta }))
@@ -526,6 +535,18 @@ pub fn replay_batch(
     batch: &RecordBatch<'_>,
     covered: Offset,
 ) -> Result<(), String> {
+    each_value(batch, covered, |offset, value| {
+        let record = MetadataRecord::decode(value).map_err(|error| error.to_string())?;
+        replay(offset, record).map_err(|error| error.to_string())
+    })
+}
+
+/// Calls `each` with the values of a batch's metadata records, from offset `covered` on.
+pub(super) fn each_value(
+    batch: &RecordBatch<'_>,
+    covered: Offset,
+    mut each: impl FnMut(Offset, &[u8]) -> Result<(), String>,
+) -> Result<(), String> {
     if batch.header().attributes.is_control() {
         return Ok(());
     }
@@ -535,9 +556,7 @@ pub fn replay_batch(
         if record.offset < covered {
             continue;
         }
-        let value = record.value.ok_or("a record without a value")?;
-        let decoded = MetadataRecord::decode(value).map_err(|error| error.to_string())?;
-        replay(record.offset, decoded).map_err(|error| error.to_string())?;
+        each(record.offset, record.value.ok_or("a record without a value")?)?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::{ops::Range, path::PathBuf};
 
+use metadata::controller::features::UnsupportedLevel;
 use protocol::types::{Offset, Uuid};
 use storage::DiskError;
 
@@ -31,6 +32,9 @@ pub enum LoadError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The cluster has a feature level that this version does not support.
+    #[error("{0}. Run a version that supports this level, or downgrade the feature with one")]
+    Level(UnsupportedLevel),
     /// The latest snapshot cannot be read.
     #[error(
         "the metadata snapshot {path} is corrupt or truncated: {reason}. The other files do not contain all of its \
