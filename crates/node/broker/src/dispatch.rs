@@ -393,6 +393,7 @@ fn route_forwarded(
         ApiKey::ELECT_LEADERS => handle_on_controller(node, cx, reader, now, h::elect_leaders::handle),
         ApiKey::UPDATE_FEATURES => handle_on_controller(node, cx, reader, now, h::update_features::handle),
         ApiKey::UNREGISTER_BROKER => handle_on_controller(node, cx, reader, now, h::unregister_broker::handle),
+        ApiKey::UNREGISTER_CONTROLLER => handle_on_controller(node, cx, reader, now, h::unregister_controller::handle),
         ApiKey::ADD_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::add),
         ApiKey::REMOVE_RAFT_VOTER => handle_on_controller(node, cx, reader, now, h::raft_voters::remove),
         _ => Ok(ResponseAction::Close("unsupported API")),

@@ -144,5 +144,6 @@ pub(crate) mod sync_group;
 pub(crate) mod telemetry;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod unregister_broker;
+pub(crate) mod unregister_controller;
 pub(crate) mod update_features;
 pub(crate) mod write_txn_markers;

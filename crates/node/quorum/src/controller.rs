@@ -456,6 +456,7 @@ impl QuorumController {
             return Reply::Now(Err(NotController));
         };
         self.heartbeats.extend(&mut active.sessions);
+        active.controller.note_voters(self.quorum.voters().into_iter().map(|(id, _)| id.0));
         stopwatch.lap(&self.queue_times);
         let around = Circumstances {
             ids: &mut || self.random.uuid(),

@@ -375,6 +375,7 @@ pub const SERVED_APIS: &[(ApiKey, ListenerType)] = &[
     (ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
     (ApiKey::ALTER_SHARE_GROUP_OFFSETS, ListenerType::Broker),
     (ApiKey::DELETE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
+    (ApiKey::UNREGISTER_CONTROLLER, ListenerType::Both),
 ];
 
 /// Requests of clients to the active controller. Any broker forwards them.
@@ -399,6 +400,7 @@ pub const FORWARDED_APIS: &[ApiKey] = &[
     ApiKey::UNREGISTER_BROKER,
     ApiKey::ADD_RAFT_VOTER,
     ApiKey::REMOVE_RAFT_VOTER,
+    ApiKey::UNREGISTER_CONTROLLER,
 ];
 
 /// The versions of an API that a node serves. `with_unstable` adds the only unstable one: InitProducerId 6, with

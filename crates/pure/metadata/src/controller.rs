@@ -58,6 +58,7 @@ pub mod timetable;
 pub mod tokens;
 pub mod unclean_recovery;
 pub mod unregister_broker;
+pub mod unregister_controller;
 pub mod update_features;
 
 use impairments::Impairments;
@@ -117,6 +118,8 @@ pub struct Controller {
     replicas: ReplicaIndex,
     /// The offset of each broker's current registration.
     registered_at: SortedMap<BrokerId, Offset>,
+    /// The node IDs of the quorum's voters. Raft keeps them, so they are not in the image.
+    voters: Vec<i32>,
     doubted: Doubted,
     impairments: Impairments,
     /// Brokers whose address did not answer when another process wanted their place. This is not in the log.
@@ -138,6 +141,7 @@ impl Controller {
             loader: Loader::default(),
             replicas: ReplicaIndex::default(),
             registered_at: SortedMap::new(),
+            voters: Vec::new(),
             doubted: Doubted::new(),
             impairments: Impairments::default(),
             vacated: SortedSet::new(),
@@ -188,6 +192,11 @@ impl Controller {
         self.replicas.replayed(replaced, self.loader.image());
         self.recovery.replayed(&changed, self.loader.image());
         Ok(())
+    }
+
+    /// Notes the current voters of the quorum.
+    pub fn note_voters(&mut self, voters: impl IntoIterator<Item = i32>) {
+        self.voters = voters.into_iter().collect();
     }
 
     /// Notes that a broker refuses connections, or no longer does.

@@ -102,6 +102,9 @@ impl Image {
                 Arc::make_mut(&mut self.cluster).replay_fenced(r.id, r.epoch, false, delta)?;
             }
             MetadataRecord::RegisterController(r) => Arc::make_mut(&mut self.cluster).replay_controller(&r),
+            MetadataRecord::UnregisterController(r) => {
+                Arc::make_mut(&mut self.cluster).controllers.remove(&r.controller_id);
+            }
             MetadataRecord::Topic(r) => self.name_changes.topic_changed(&self.topics.replay_topic(r, delta)?),
             MetadataRecord::Partition(r) => self.topics.replay_partition(r, delta)?,
             MetadataRecord::PartitionChange(r) => self.topics.replay_change(r, delta)?,

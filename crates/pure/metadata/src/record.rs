@@ -1,12 +1,10 @@
 //! A record of the metadata log, of any kind.
 //!
-//! [`protocol::stored::metadata`] has the structs of the 26 kinds. This module combines them in one type that can be
+//! [`protocol::stored::metadata`] has the structs of the 27 kinds. This module combines them in one type that can be
 //! decoded, kept, and encoded in the version that the cluster's `metadata.version` requires. An unknown kind or version
 //! is an error that names it: skipping the record would leave the metadata incomplete.
 //!
 //! Source: Kafka `MetadataRecordType`, `MetadataRecordSerde`; the versions: `MetadataVersion`.
-
-use std::fmt;
 
 use protocol::{
     codec::{self, DecodeError, EncodeError, Message, Reader},
@@ -105,6 +103,7 @@ records! {
     RemoveDelegationToken(RemoveDelegationTokenRecord<'static>),
     RegisterController(RegisterControllerRecord<'static>),
     ClearElr(ClearElrRecord<'static>),
+    UnregisterController(UnregisterControllerRecord),
 }
 
 impl MetadataRecord {
@@ -145,15 +144,15 @@ pub enum RecordError {
     /// The three numbers at the start are wrong.
     #[error("this is not a metadata record: {0}")]
     Frame(DecodeError),
-    /// A kind of record that Kafka 4.3 does not have.
-    #[error(fmt = fmt_unknown_kind)]
+    /// A kind of record that Kafka 4.4 does not have.
+    #[error("unknown metadata record: kind {kind}, version {version}")]
     UnknownKind {
         /// Its number.
         kind: i16,
         /// Its version.
         version: i16,
     },
-    /// Kafka 4.3 does not have this version, or the bytes are malformed.
+    /// Kafka 4.4 does not have this version, or the bytes are malformed.
     #[error("{name} in version {version}: {error}")]
     Record {
         /// The kind.
@@ -163,13 +162,6 @@ pub enum RecordError {
         /// What is wrong.
         error: DecodeError,
     },
-}
-
-fn fmt_unknown_kind(kind: &i16, version: &i16, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    match kind {
-        29 => write!(f, "an UnregisterControllerRecord (version {version}) requires a newer version of Milena"),
-        _ => write!(f, "unknown metadata record: kind {kind}, version {version}"),
-    }
 }
 
 #[cfg(test)]

@@ -20,10 +20,10 @@ macro_rules! error_codes {
                 pub const $name: Self = Self($number);
             )*
 
-            /// Every code of Kafka 4.3, in ascending order.
+            /// Every code of Kafka 4.4, in ascending order.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// Kafka's name for the code; `None` if Kafka 4.3 does not have it.
+            /// Kafka's name for the code; `None` if Kafka 4.4 does not have it.
             #[must_use]
             pub const fn name(self) -> Option<&'static str> {
                 match self.0 {
@@ -37,7 +37,7 @@ macro_rules! error_codes {
             pub const fn message(self) -> &'static str {
                 match self.0 {
                     $($number => $message,)*
-                    _ => "the error code is not defined in Kafka 4.3",
+                    _ => "the error code is not defined in Kafka 4.4",
                 }
             }
 
@@ -192,6 +192,9 @@ error_codes! {
     131 STREAMS_INVALID_TOPOLOGY_EPOCH: "the topology epoch is invalid",
     132 STREAMS_TOPOLOGY_FENCED: "the topology epoch is out of date",
     133 SHARE_SESSION_LIMIT_REACHED retry: "the broker reached its share session limit",
+    134 GROUP_DELETION_FAILED: "the group could not be deleted",
+    135 STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: "the topology description could not be stored",
+    136 CONTROLLER_ID_NOT_REGISTERED: "no controller is registered with this ID",
 }
 
 impl ErrorCode {
@@ -236,15 +239,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_codes_of_kafka_4_3_are_there_without_a_gap() {
+    fn the_codes_of_kafka_4_4_are_there_without_a_gap() {
         let numbers: Vec<i16> = ErrorCode::ALL.iter().map(|code| code.0).collect();
-        assert_eq!(numbers, (-1..=133).collect::<Vec<_>>());
+        assert_eq!(numbers, (-1..=136).collect::<Vec<_>>());
         assert!(ErrorCode::ALL.iter().all(|code| code.name().is_some() && !code.message().ends_with('.')));
     }
 
     #[test]
     fn clients_retry_what_javas_clients_retry() {
-        // Every code of Kafka 4.3.1 whose exception is a RetriableException.
+        // Every code of Kafka 4.4.0 whose exception is a RetriableException.
         let retriable: Vec<i16> = ErrorCode::ALL.iter().filter(|c| c.is_retriable()).map(|c| c.0).collect();
         assert_eq!(
             retriable,

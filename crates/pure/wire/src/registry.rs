@@ -97,6 +97,7 @@ others! {
     Metadata stored::metadata::RemoveDelegationTokenRecord,
     Metadata stored::metadata::RegisterControllerRecord,
     Metadata stored::metadata::ClearElrRecord,
+    Metadata stored::metadata::UnregisterControllerRecord,
 
     Control stored::control::LeaderChangeMessage,
     Control stored::control::SnapshotHeaderRecord,

@@ -11,6 +11,7 @@ use protocol::{
         describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
         describe_quorum::{DescribeQuorumRequest, ReplicaState, RequestPartitionData, RequestTopicData},
         unregister_broker::UnregisterBrokerRequest,
+        unregister_controller::UnregisterControllerRequest,
     },
     sorted::{SortedMap, SortedSet},
     status::legacy,
@@ -283,6 +284,23 @@ impl Admin {
             let answer = connection.call(&UnregisterBrokerRequest { broker_id: id }).await?;
             let response = answer.read::<UnregisterBrokerRequest>()?;
             let checked = Refusal::check(response.error_code, response.error_message.as_ref());
+            Ok(Attempt::of(checked, [response.error_code]))
+        });
+        Ok(result.await??)
+    }
+
+    /// Removes the registration of a controller that is no longer a voter, if it has one.
+    ///
+    /// # Errors
+    /// There was no response, or the request was rejected.
+    pub async fn unregister_controller(&self, id: BrokerId) -> Result<(), AdminError> {
+        let result = self.cluster.retrying(Node::Controller, async |connection| {
+            let answer = connection.call(&UnregisterControllerRequest { controller_id: id.0 }).await?;
+            let response = answer.read::<UnregisterControllerRequest>()?;
+            let checked = match response.error_code {
+                ErrorCode::CONTROLLER_ID_NOT_REGISTERED => Ok(()),
+                code => Refusal::check(code, response.error_message.as_ref()),
+            };
             Ok(Attempt::of(checked, [response.error_code]))
         });
         Ok(result.await??)

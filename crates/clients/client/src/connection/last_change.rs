@@ -33,6 +33,7 @@ const CHANGES: &[ApiKey] = &[
     ApiKey::OFFSET_DELETE,
     ApiKey::REMOVE_RAFT_VOTER,
     ApiKey::UNREGISTER_BROKER,
+    ApiKey::UNREGISTER_CONTROLLER,
     ApiKey::UPDATE_FEATURES,
     ApiKey::WRITE_TXN_MARKERS,
 ];

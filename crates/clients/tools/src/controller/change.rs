@@ -132,6 +132,15 @@ impl VoterPlan {
                 return Err(Error::request(format!("cannot add voter {id}"), error));
             }
         }
+        // A running controller would register again at once.
+        if !self.is_running {
+            let unregister = async || match crate::feature::metadata_version(admin).await? {
+                version if version.has_controller_unregistration() => admin.unregister_controller(id).await,
+                _ => Ok(()),
+            };
+            let subject = format!("removed voter {id}, but cannot unregister it");
+            admin.repeating(unregister).await.map_err(|error| Error::request(subject, error))?;
+        }
         Ok(())
     }
 }

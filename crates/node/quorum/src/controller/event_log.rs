@@ -98,7 +98,8 @@ impl Touched {
             // This controller never writes it.
             R::ZkMigrationState(_) => {}
             // These only keep the books.
-            R::ProducerIds(_) | R::RegisterController(_) | R::ClearElr(_) | R::NoOp(_) => {}
+            R::ProducerIds(_) | R::RegisterController(_) | R::UnregisterController(_) | R::ClearElr(_) | R::NoOp(_) => {
+            }
             R::BeginTransaction(_) | R::EndTransaction(_) | R::AbortTransaction(_) => {}
         }
     }

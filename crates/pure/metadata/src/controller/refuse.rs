@@ -26,6 +26,7 @@ use protocol::{
         list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse},
         remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse},
         unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
+        unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse},
         update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
     },
     types::{Str, Uuid},
@@ -168,6 +169,14 @@ impl Refuse for UnregisterBrokerRequest {
 
     fn refuse(&self, error_code: ErrorCode, message: &str) -> Self::Response {
         UnregisterBrokerResponse { error_code, error_message: text(message), throttle_time_ms: 0 }
+    }
+}
+
+impl Refuse for UnregisterControllerRequest {
+    type Response = UnregisterControllerResponse<'static>;
+
+    fn refuse(&self, error_code: ErrorCode, message: &str) -> Self::Response {
+        UnregisterControllerResponse { error_code, error_message: text(message), throttle_time_ms: 0 }
     }
 }
 

@@ -20,6 +20,7 @@ use protocol::{
         elect_leaders::ElectLeadersRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
         unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
+        unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse},
         update_features::UpdateFeaturesRequest,
     },
     types::{Monotonic, Offset, ProducerId, Uuid},
@@ -118,6 +119,15 @@ impl Decide for UnregisterBrokerRequest {
     fn note(&self, response: &Self::Response, _: Offset, _: Monotonic, sessions: &mut Sessions) {
         if response.error_code == ErrorCode::NONE {
             sessions.left(self.broker_id);
+        }
+    }
+}
+
+impl Decide for UnregisterControllerRequest {
+    fn decide(&self, controller: &Controller, _: Circumstances<'_>) -> Outcome<Self::Response> {
+        match controller.unregister_controller(self.controller_id) {
+            Ok(outcome) => outcome.map(|()| UnregisterControllerResponse { error_message: None, ..Default::default() }),
+            Err(error) => self.refused(error.code(), &error.to_string()),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! UpdateFeatures: sets the levels of features for the whole cluster.
 //!
-//! Either all levels of a request are set or none. A level must be supported by every registered node, and a feature
+//! Either all levels of a request are set or none. A level must be supported by every broker and voter, and a feature
 //! may need a level of `metadata.version`. `metadata.version` can be lowered only as far as the metadata stay readable.
 //! Below 3.7-IV0 controllers do not register, so it is unknown what they support.
 //!
@@ -252,15 +252,12 @@ impl Controller {
         if !self.image().metadata_version().has_controllers() {
             return Ok(());
         }
-        for controller in cluster.controllers.values().filter(|controller| controller.id != self.node_id) {
-            check(&|| format!("Controller {}", controller.id), &controller.features)?;
+        // The registration of a removed controller must not block the upgrade that allows unregistering it.
+        for &id in self.voters.iter().filter(|id| **id != self.node_id) {
+            let voter = cluster.controllers.get(&id).ok_or(Reason::Unregistered { controller: id })?;
+            check(&|| format!("Controller {id}"), &voter.features)?;
         }
-        let voters = self.layers().list("controller.quorum.voters").unwrap_or_default();
-        let mut voters = voters.iter().filter_map(|voter| voter.split('@').next()?.parse().ok());
-        match voters.find(|id| *id != self.node_id && !cluster.controllers.contains_key(id)) {
-            Some(controller) => Err(Reason::Unregistered { controller }),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     /// Clears eligible replicas that remain from before the feature was switched off. Their leaders may have committed

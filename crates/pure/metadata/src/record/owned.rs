@@ -55,6 +55,7 @@ borrows_nothing!(
     Timestamp,
     Uuid,
     UnregisterBrokerRecord,
+    UnregisterControllerRecord,
     PartitionRecord,
     PartitionChangeRecord,
     FenceBrokerRecord,

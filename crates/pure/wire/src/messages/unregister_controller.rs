@@ -1,12 +1,12 @@
 //! UnregisterController: remove a controller permanently.
 //!
-//! Source: Kafka 4.4.
+//! Source: KIP-1312.
 
 use crate::{ErrorCode, Message, types::Str};
 
-/// UnregisterController (key 94): remove a controller permanently. New in Kafka 4.4.
+/// UnregisterController (key 94): remove a controller permanently.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 94, versions = "0", flexible = "0+", unstable = "0+", listeners = "broker, controller")]
+#[message(key = 94, versions = "0", flexible = "0+", listeners = "broker, controller")]
 pub struct UnregisterControllerRequest {
     /// The `node.id` of the controller.
     pub controller_id: i32,
@@ -14,7 +14,7 @@ pub struct UnregisterControllerRequest {
 
 /// The answer to [`UnregisterControllerRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 94, versions = "0", flexible = "0+", unstable = "0+")]
+#[message(key = 94, versions = "0", flexible = "0+")]
 pub struct UnregisterControllerResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

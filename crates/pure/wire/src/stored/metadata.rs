@@ -456,3 +456,11 @@ pub struct ClearElrRecord<'a> {
     /// The name of the topic.
     pub topic_name: Str<'a>,
 }
+
+/// A controller's registration was removed (KIP-1312).
+#[derive(Clone, Debug, PartialEq, Message)]
+#[message(key = 29, versions = "0", flexible = "0+")]
+pub struct UnregisterControllerRecord {
+    /// The `node.id` of the controller.
+    pub controller_id: i32,
+}

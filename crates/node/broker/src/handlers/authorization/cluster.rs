@@ -41,6 +41,7 @@ use protocol::{
         sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
         sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse},
         unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
+        unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse},
         update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
     },
 };
@@ -113,6 +114,7 @@ forwarded! {
     DescribeQuorumRequest<'_> => DescribeQuorumResponse<'static>: Describe;
     ListPartitionReassignmentsRequest<'_> => ListPartitionReassignmentsResponse<'static>: Describe;
     UnregisterBrokerRequest => UnregisterBrokerResponse<'static>: Alter;
+    UnregisterControllerRequest => UnregisterControllerResponse<'static>: Alter;
     UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>: Alter;
 }
 

@@ -86,6 +86,7 @@ fn levels_that_a_node_does_not_support_are_refused() {
     let controller = ControllerRegistrationRequest { controller_id: 3, features, ..Default::default() };
     assert_eq!(world.ask(&controller).error_code, ErrorCode::NONE);
     world.ask(&UnregisterBrokerRequest { broker_id: BrokerId(2) });
+    world.controller.note_voters([1, 3]);
     let error = update(&mut world, &[("metadata.version", 26, UPGRADE)]).unwrap_err();
     assert!(error.contains("Controller 3 only supports versions 7-25"), "{error}");
 }
@@ -139,4 +140,24 @@ fn an_unregistered_broker_leads_nothing_and_is_not_heard() {
     assert!(world.controller.image().cluster.broker(BrokerId(2)).is_none());
     assert_eq!(world.ask(&heartbeat).error_code, ErrorCode::STALE_BROKER_EPOCH);
     assert_eq!(world.ask(&gone).error_code, ErrorCode::BROKER_ID_NOT_REGISTERED);
+}
+
+#[test]
+fn a_removed_controller_blocks_no_upgrade_and_can_then_be_unregistered() {
+    let mut world = at(30);
+    let features =
+        vec![Feature { name: "metadata.version".into(), min_supported_version: 7, max_supported_version: 30 }];
+    world.ask(&ControllerRegistrationRequest { controller_id: 3, features, ..Default::default() });
+    let unregister = |world: &mut World, controller_id| {
+        world.ask(&protocol::messages::unregister_controller::UnregisterControllerRequest { controller_id }).error_code
+    };
+    assert_eq!(unregister(&mut world, 3), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(update(&mut world, &[("metadata.version", 33, UPGRADE)]), Ok(()));
+    assert!(update(&mut world, &[("metadata.version", 32, SAFE_DOWNGRADE)]).unwrap_err().contains("might delete"));
+
+    world.controller.note_voters([1, 3]);
+    assert_eq!([1, 3].map(|id| unregister(&mut world, id)), [ErrorCode::INVALID_REQUEST; 2]);
+    world.controller.note_voters([1]);
+    let twice = [3, 3].map(|id| unregister(&mut world, id));
+    assert_eq!(twice, [ErrorCode::NONE, ErrorCode::CONTROLLER_ID_NOT_REGISTERED]);
 }
