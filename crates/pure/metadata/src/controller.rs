@@ -39,6 +39,7 @@ pub mod delete_topics;
 mod durability;
 pub mod elections;
 pub mod features;
+pub mod gate;
 pub mod impairments;
 pub mod internal_topics;
 mod leader_and_isr;

@@ -18,6 +18,7 @@ pub mod authorizer;
 pub mod balance;
 pub mod config;
 pub mod controller;
+pub mod gate;
 pub mod image;
 pub mod impairment;
 pub mod metadata_version;

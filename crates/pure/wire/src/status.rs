@@ -23,7 +23,7 @@ use std::{ops::BitOr, time::Duration};
 pub use certificates::{CertificateStatus, DAY_MS, KeyStoreCheck, KeyStoreFault, PendingCertificate, first_expiry};
 pub use checks::{
     AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, ImpairmentCheck, LogCheck,
-    LogFault, LogFaultKind, OverriddenConfig, PeerFailure, RecurringFailure, StalledDirectory, StalledFollower,
+    LogFault, LogFaultKind, OutdatedNodes, OverriddenConfig, PeerFailure, RecurringFailure, StalledDirectory, StalledFollower,
     UnknownConfig, UnreachableBroker,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
@@ -107,6 +107,8 @@ pub struct NodeStatus {
     pub impairments: Option<ImpairmentCheck>,
     pub overridden_configs: Option<Vec<OverriddenConfig>>,
     pub unknown_configs: Option<Vec<UnknownConfig>>,
+    /// Also `None` if there are none.
+    pub outdated_nodes: Option<OutdatedNodes>,
     /// `broker.rack`, if it is set. The metadata does not have that of a dedicated controller.
     pub rack: Option<String>,
     pub storage: Option<StorageStatus>,

@@ -1,6 +1,6 @@
 //! Dynamic configs that some or all nodes do not support.
 
-use protocol::status::UnknownConfig;
+use protocol::status::{OutdatedNodes, UnknownConfig};
 
 use super::{Detail, Problem, Remedy, Severity};
 use crate::ClusterSnapshot;
@@ -8,10 +8,12 @@ use crate::ClusterSnapshot;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SupportProblem {
     UnknownConfigs(Vec<UnknownConfig>),
+    OutdatedNodes(OutdatedNodes),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SupportRemedy {
+    KeepOrUnset,
     UpgradeOrUnset,
 }
 
@@ -22,6 +24,9 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let unknown = statuses().filter_map(|status| status.unknown_configs.as_ref()).max_by_key(|all| all.len());
     let unknown = unknown
         .filter(|all| !all.is_empty())
-        .map(|all| problem(Severity::Note, SupportProblem::UnknownConfigs(all.clone()), SupportRemedy::UpgradeOrUnset));
-    unknown.into_iter().collect()
+        .map(|all| problem(Severity::Note, SupportProblem::UnknownConfigs(all.clone()), SupportRemedy::KeepOrUnset));
+    let outdated = statuses().find_map(|status| status.outdated_nodes.clone());
+    let outdated = outdated
+        .map(|nodes| problem(Severity::AtRisk, SupportProblem::OutdatedNodes(nodes), SupportRemedy::UpgradeOrUnset));
+    outdated.into_iter().chain(unknown).collect()
 }

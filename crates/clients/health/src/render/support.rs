@@ -1,5 +1,8 @@
 //! Dynamic configs that some or all nodes do not support.
 
+use protocol::status::OutdatedNodes;
+use tools_common::human;
+
 use super::{counted, name, verb, when};
 use crate::{
     Sentence,
@@ -9,6 +12,10 @@ use crate::{
 
 pub(super) fn describe(problem: &SupportProblem) -> (Sentence, Sentence) {
     match problem {
+        SupportProblem::OutdatedNodes(OutdatedNodes { nodes, config, resource }) => (
+            say![name(config), " of ", name(resource), " is ignored on node ", human::list(nodes)],
+            say!["Apache Kafka and older Milena releases do not enforce it"],
+        ),
         SupportProblem::UnknownConfigs(all) => {
             let each = all.iter().map(|config| {
                 let others = format!(" and {}", counted(config.resources.saturating_sub(1), "other resource"));
@@ -22,6 +29,8 @@ pub(super) fn describe(problem: &SupportProblem) -> (Sentence, Sentence) {
 pub(super) fn advise(remedy: SupportRemedy) -> Sentence {
     say![match remedy {
         SupportRemedy::UpgradeOrUnset =>
+            "run a current release of Milena there, or unset the config or stop its mirror",
+        SupportRemedy::KeepOrUnset =>
             "Milena keeps such configs for the version that wrote them; if you do not need one, remove it with \
              `milena config alter` and --unset",
     }]

@@ -1,7 +1,8 @@
 //! Keeps `milena.min.insync.racks` from being set while some brokers do not support it.
 //!
 //! Such a broker acknowledges writes regardless. It also drops the topic config from its metadata snapshots, so it
-//! would still do that after its upgrade.
+//! would still do that after its upgrade. A current controller [rejects the config itself](metadata::gate); this check
+//! is for clusters whose controller is older.
 
 use client::{
     Admin,

@@ -1,15 +1,13 @@
-//! The checks of a mirror's settings that need this node's cluster ID or the quorum's voters. The pure controller
-//! knows neither.
+//! The check of a mirror's settings that needs this node's cluster ID, which the pure controller does not know.
 
 use metadata::{
     config::ResourceType,
-    controller::{Refuse, features},
-    mirror::{MirrorConfig, config_name, keys, split_config_name},
+    controller::Refuse,
+    mirror::{keys, split_config_name},
 };
 use protocol::{
     ErrorCode,
     messages::incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse},
-    types::{BrokerId, Uuid},
 };
 
 use crate::node::Node;
@@ -43,33 +41,14 @@ pub(crate) fn is_defaults(resource_type: i8, resource_name: &[u8]) -> bool {
     resource_type == ResourceType::Broker.code() && resource_name.is_empty()
 }
 
-/// Rejects the whole request if a mirror would copy from this cluster, or a voter lacks support for a new mirror.
+/// Rejects the whole request if a mirror would copy from this cluster.
 pub(super) fn reject(
     node: &Node,
     request: &IncrementalAlterConfigsRequest<'_>,
 ) -> Option<IncrementalAlterConfigsResponse<'static>> {
-    let changes = changes(request);
-    let values_of = |wanted: &'static str| {
-        changes.iter().filter_map(move |(name, value)| {
-            let (mirror, _) = split_config_name(name).filter(|(_, key)| *key == wanted)?;
-            Some((mirror, value.as_deref()?))
-        })
+    let is_own_id = |(name, value): &(String, Option<String>)| {
+        split_config_name(name).is_some_and(|(_, key)| key == keys::SOURCE_CLUSTER_ID)
+            && value.as_ref().is_some_and(|id| id.trim() == node.cluster_id)
     };
-    if values_of(keys::SOURCE_CLUSTER_ID).any(|(_, id)| id.trim() == node.cluster_id) {
-        return Some(request.refuse(ErrorCode::INVALID_CONFIG, OWN_SOURCE));
-    }
-    values_of(keys::BOOTSTRAP_SERVERS).next()?;
-    let image = node.controller.image().filter(|image| image.metadata_version().has_controllers())?;
-    let exists = |mirror| {
-        MirrorConfig::defaults(&image)
-            .is_some_and(|all| all.contains_key(&config_name(mirror, keys::BOOTSTRAP_SERVERS)))
-    };
-    values_of(keys::BOOTSTRAP_SERVERS).find(|&(mirror, _)| !exists(mirror))?;
-    // Only voters count, because the registration of a removed controller stays forever.
-    let is_unsupported = |(id, _): &(BrokerId, Uuid)| {
-        image.cluster.controllers.get(&id.0).is_none_or(|controller| !features::has_mirrors(&controller.features))
-    };
-    let (voter, _) = node.quorum.voters().into_iter().find(is_unsupported)?;
-    let message = format!("Controller {voter} has not registered with support for mirrors. Upgrade or start it first.");
-    Some(request.refuse(ErrorCode::POLICY_VIOLATION, &message))
+    changes(request).iter().any(is_own_id).then(|| request.refuse(ErrorCode::INVALID_CONFIG, OWN_SOURCE))
 }

@@ -98,6 +98,8 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
         let message = format!("controller {} has not registered yet", request.voter_id);
         return Err((ErrorCode::REQUEST_TIMED_OUT, message));
     };
+    metadata::gate::admit(&image, &known.features)
+        .map_err(|error| (ErrorCode::UNSUPPORTED_VERSION, error.to_string()))?;
     let levels = known.features.iter().find(|(name, _)| *name == "kraft.version");
     let voter = Voter {
         key: ReplicaKey::new(BrokerId(request.voter_id), request.voter_directory_id),

@@ -23,6 +23,7 @@ use protocol::{
 
 use super::{
     Controller, NOTHING, Outcome,
+    gate::GateError,
     mirrors::{Memberships, MirrorError},
 };
 use crate::{
@@ -70,6 +71,9 @@ pub enum AlterConfigsError {
     /// It would break a rule for mirrors.
     #[error("{0}")]
     Mirror(MirrorError),
+    /// Some node does not support a config.
+    #[error("{0}")]
+    Gate(GateError),
 }
 
 impl AlterConfigsError {
@@ -83,6 +87,7 @@ impl AlterConfigsError {
             Self::UnknownBroker { .. } => ErrorCode::BROKER_ID_NOT_REGISTERED,
             Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
             Self::Mirror(error) => error.code(),
+            Self::Gate(_) => ErrorCode::INVALID_CONFIG,
             Self::Config(error) => ErrorCode(error.code()),
         }
     }
@@ -185,6 +190,7 @@ impl Controller {
                     None => after.remove(name),
                 };
             }
+            self.check_gate(&resource, existing, &after).map_err(AlterConfigsError::Gate)?;
             if kind == ResourceType::Broker {
                 self.check_inherited_policy(&resource.name, existing, &after).map_err(AlterConfigsError::Config)?;
             }

@@ -21,9 +21,10 @@ use protocol::{
     types::{BrokerId, Offset, Uuid},
 };
 
-use super::{Controller, Outcome, Sessions, features, leader_and_isr::Event};
+use super::{Controller, Outcome, Sessions, leader_and_isr::Event};
 use crate::{
     MetadataRecord, MetadataVersion,
+    gate::{self, OutdatedNode},
     image::{BrokerRegistration, ControllerRegistration, Listener, SupportedFeatures},
 };
 
@@ -106,12 +107,9 @@ pub enum RegisterBrokerError {
         /// The finalized level.
         level: i16,
     },
-    /// It does not support mirrors, and would accept writes to a read-only topic.
-    #[error("the broker does not support mirrors, but {topic} is a mirror topic")]
-    Mirrors {
-        /// One such topic.
-        topic: String,
-    },
+    /// It would ignore a config.
+    #[error("{0}")]
+    Outdated(OutdatedNode),
 }
 
 impl RegisterBrokerError {
@@ -120,7 +118,7 @@ impl RegisterBrokerError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Duplicate { .. } => ErrorCode::DUPLICATE_BROKER_REGISTRATION,
-            Self::Feature { .. } | Self::Mirrors { .. } => ErrorCode::UNSUPPORTED_VERSION,
+            Self::Feature { .. } | Self::Outdated(_) => ErrorCode::UNSUPPORTED_VERSION,
             _ => ErrorCode::INVALID_REGISTRATION,
         }
     }
@@ -182,7 +180,11 @@ impl Controller {
         }
         self.check_directories(request)?;
         self.check_features(request)?;
+        // These come first, because the broker stays fenced until it has replayed its registration.
         let mut records = Vec::new();
+        if !amends && request.previous_epoch != EMPTY_DISK_EPOCH {
+            records = self.restated_configs(existing.map(|old| &old.features), &request.features);
+        }
         if !amends || existing.is_some_and(|existing| existing.rack != request.rack) {
             // A broker that was unregistered may still be an eligible leader. It is unknown how it stopped.
             let clean = existing.is_some_and(|existing| existing.epoch == request.previous_epoch);
@@ -243,12 +245,7 @@ impl Controller {
                 return Err(RegisterBrokerError::Feature { feature: feature.to_owned(), level });
             }
         }
-        if !features::has_mirrors(&request.features)
-            && let Some(topic) = self.read_only_topic()
-        {
-            return Err(RegisterBrokerError::Mirrors { topic: topic.to_owned() });
-        }
-        Ok(())
+        gate::admit(self.image(), &request.features).map_err(RegisterBrokerError::Outdated)
     }
 
     /// Decides on the registration of a controller. Every controller sends one when it starts, and when the cluster
@@ -257,8 +254,12 @@ impl Controller {
         let known = self.image().cluster.controllers.get(&registration.id);
         let is_news = known.is_none_or(|known| **known != *registration);
         let is_kept = self.image().metadata_version().has_controllers();
-        let record = (is_news && is_kept).then(|| registration.to_record().into());
-        Outcome::atomic(record.into_iter().collect(), ())
+        let mut records = Vec::new();
+        if is_news && is_kept {
+            records = self.restated_configs(known.map(|old| &old.features), &registration.features);
+            records.push(registration.to_record().into());
+        }
+        Outcome { atomic: false, ..Outcome::atomic(records, ()) }
     }
 
     /// Decides on a heartbeat: the next state of the broker, and the changes to its partitions.

@@ -23,6 +23,7 @@ use super::{
     Controller, Mutations, Outcome,
     alter_configs::clear_elr,
     create_partitions::AssignmentError,
+    gate::GateError,
     internal_topics,
     mirrors::MirrorError,
     placement::{Placement, PlacementError},
@@ -103,6 +104,9 @@ pub enum CreateTopicError {
     /// Its `milena.mirror` is not acceptable.
     #[error("{0}")]
     Mirror(MirrorError),
+    /// Some node does not support one of its configs.
+    #[error("{0}")]
+    Gate(GateError),
     /// The client has used up its quota.
     #[error("{}", quotas::IN_DEBT)]
     InDebt,
@@ -129,7 +133,7 @@ impl CreateTopicError {
             }
             Self::Exists { .. } => ErrorCode::TOPIC_ALREADY_EXISTS,
             Self::InvalidName(_) | Self::Collides { .. } => ErrorCode::INVALID_TOPIC_EXCEPTION,
-            Self::NullConfigs { .. } => ErrorCode::INVALID_CONFIG,
+            Self::NullConfigs { .. } | Self::Gate(_) => ErrorCode::INVALID_CONFIG,
             Self::Config(error) => ErrorCode(error.code()),
             Self::Mirror(error) => error.code(),
             Self::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
@@ -225,6 +229,8 @@ impl Controller {
         let configs = given_configs(topic)?;
         alter::check_new_topic(&configs, self.standing()).map_err(CreateTopicError::Config)?;
         self.check_new_mirror_topic(&name, &configs).map_err(CreateTopicError::Mirror)?;
+        let resource = crate::image::ConfigResource::topic(&name);
+        self.check_gate(&resource, &super::NOTHING, &configs).map_err(CreateTopicError::Gate)?;
         let topic_id = ids();
         let partitions =
             if topic.assignments.is_empty() { self.place(topic, topic_id)? } else { self.assigned(topic)? };

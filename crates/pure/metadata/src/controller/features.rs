@@ -8,7 +8,11 @@ use std::fmt;
 
 use crate::{
     MetadataVersion,
-    image::{FeaturesImage, SupportedFeatures, features::{ELR_VERSION, SHARE_VERSION}},
+    gate::MilenaVersion,
+    image::{
+        FeaturesImage, SupportedFeatures,
+        features::{ELR_VERSION, SHARE_VERSION},
+    },
 };
 
 /// The supported levels of each feature. `unstable` is `unstable.feature.versions.enable`.
@@ -28,22 +32,10 @@ pub fn supported(unstable: bool) -> SupportedFeatures {
     .into()
 }
 
-/// Marks the registrations of nodes that support mirrors. It is never finalized, so Apache Kafka can still take over.
-const MIRROR_VERSION: &str = "milena.mirror.version";
-
-/// The features with which a node registers: those that are [`supported`], and Milena's own abilities. Apache Kafka's
-/// controllers accept an unknown feature whose range includes 0.
+/// The features with which a node registers: those that are [`supported`], and its [`MilenaVersion`].
 #[must_use]
 pub fn registered(unstable: bool) -> SupportedFeatures {
-    let mut features = supported(unstable);
-    features.insert(MIRROR_VERSION.to_owned(), 0..=1);
-    features
-}
-
-/// Whether a node that has registered with these features supports mirrors.
-#[must_use]
-pub fn has_mirrors(features: &SupportedFeatures) -> bool {
-    features.get(MIRROR_VERSION).is_some_and(|levels| levels.contains(&1))
+    supported(unstable).into_iter().chain(MilenaVersion::registered()).collect()
 }
 
 /// The levels of the other features with which a new cluster of this `metadata.version` begins.

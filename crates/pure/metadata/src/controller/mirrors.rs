@@ -20,10 +20,10 @@ use protocol::{
     messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse},
     sorted::SortedMap,
     stored::metadata::PartitionChangeRecord,
-    types::{BrokerId, LeaderEpoch},
+    types::LeaderEpoch,
 };
 
-use super::{Circumstances, Controller, Decide, Outcome, Refuse, features};
+use super::{Circumstances, Controller, Decide, Outcome, Refuse};
 use crate::{
     MetadataRecord,
     image::Configs,
@@ -50,8 +50,6 @@ pub enum MirrorError {
     ReadOnly(String),
     #[error("The mirror '{mirror}' cannot be deleted while the topic '{topic}' belongs to it.")]
     InUse { mirror: String, topic: String },
-    #[error("Broker {0} does not support mirrors and would accept writes to their topics. Upgrade or unregister it.")]
-    UnsupportedBroker(BrokerId),
     #[error("Partition {0} cannot be truncated, because it does not exist.")]
     UnknownPartition(i32),
     #[error("Partition {0} cannot be truncated, because it has no leader.")]
@@ -72,9 +70,7 @@ impl MirrorError {
             | Self::UnknownMirror(_)
             | Self::InternalTopic
             | Self::UnknownPartition(_) => ErrorCode::INVALID_CONFIG,
-            Self::Stopped(_) | Self::ReadOnly(_) | Self::InUse { .. } | Self::UnsupportedBroker(_) => {
-                ErrorCode::POLICY_VIOLATION
-            }
+            Self::Stopped(_) | Self::ReadOnly(_) | Self::InUse { .. } => ErrorCode::POLICY_VIOLATION,
             Self::NoLeader(_) => ErrorCode::LEADER_NOT_AVAILABLE,
         }
     }
@@ -138,16 +134,13 @@ impl Controller {
         added.map(|(partition, truncation)| self.start_epoch(topic, partition, truncation.leader_epoch)).collect()
     }
 
-    /// Checks the mirrors that a change of the cluster's defaults creates or deletes.
+    /// Checks the mirrors that a change of the cluster's defaults deletes.
     pub(super) fn check_mirrors(
         &self,
         before: &Configs,
         after: &Configs,
         memberships: &Memberships,
     ) -> Result<(), MirrorError> {
-        if only_in(after, before).next().is_some() {
-            self.check_brokers_support_mirrors()?;
-        }
         let image = self.image();
         for mirror in only_in(before, after) {
             let unchanged = image.configs.mirror_topics().filter(|topic| !memberships.contains_key(*topic));
@@ -161,13 +154,6 @@ impl Controller {
         Ok(())
     }
 
-    /// A topic that clients may not write to, if there is one.
-    pub(super) fn read_only_topic(&self) -> Option<&str> {
-        let image = self.image();
-        let is_read_only = |topic: &&str| TopicMirror::of_topic(image, topic).is_some_and(|it| it.is_read_only());
-        image.configs.mirror_topics().find(is_read_only)
-    }
-
     fn check_joining(&self, topic: &str, mirror: &str) -> Result<(), MirrorError> {
         if topic.starts_with("__") {
             return Err(MirrorError::InternalTopic);
@@ -175,14 +161,7 @@ impl Controller {
         if self.mirror_value(mirror, keys::BOOTSTRAP_SERVERS).is_none() {
             return Err(MirrorError::UnknownMirror(mirror.to_owned()));
         }
-        self.check_brokers_support_mirrors()
-    }
-
-    /// A fenced broker counts too, because it can be unfenced without registering again.
-    fn check_brokers_support_mirrors(&self) -> Result<(), MirrorError> {
-        let mut brokers = self.image().cluster.brokers.values();
-        let unsupported = brokers.find(|broker| !features::has_mirrors(&broker.features));
-        unsupported.map_or(Ok(()), |broker| Err(MirrorError::UnsupportedBroker(broker.id)))
+        Ok(())
     }
 
     fn mirror_value(&self, mirror: &str, key: &str) -> Option<&str> {

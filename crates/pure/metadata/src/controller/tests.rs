@@ -1,6 +1,7 @@
 //! Test helpers: a controller whose records are written and read back before it replays them, as on another node.
 
 use protocol::{
+    ErrorCode,
     messages::{
         broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
         create_topics::*,
@@ -19,6 +20,7 @@ mod alter_partition;
 mod brokers;
 mod configs;
 mod elections;
+mod gate;
 mod impairments;
 mod kafka;
 mod known_bugs;
@@ -120,9 +122,13 @@ impl World {
     /// Sets or deletes one config.
     fn set_config(&mut self, resource_type: i8, resource: &str, name: &str, value: Option<&str>) -> ErrorCode {
         use protocol::messages::incremental_alter_configs::*;
-        let config =
-            AlterableConfig { name: name.into(), config_operation: value.is_none().into(), value: value.map(Into::into) };
-        let resources = vec![AlterConfigsResource { resource_type, resource_name: resource.into(), configs: vec![config] }];
+        let config = AlterableConfig {
+            name: name.into(),
+            config_operation: value.is_none().into(),
+            value: value.map(Into::into),
+        };
+        let resources =
+            vec![AlterConfigsResource { resource_type, resource_name: resource.into(), configs: vec![config] }];
         self.ask(&IncrementalAlterConfigsRequest { resources, validate_only: false }).responses[0].error_code
     }
 

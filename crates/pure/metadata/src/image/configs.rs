@@ -5,11 +5,13 @@
 use std::{fmt, sync::Arc};
 
 use protocol::{sorted::SortedMap, status::UnknownConfig, stored::metadata::ConfigRecord};
+use security::secret;
 
 use super::{Delta, PersistentMap, ReplayError};
 use crate::{
     MetadataRecord,
     config::{BrokerLayers, Overrides, ResourceType, table},
+    gate::Requirement,
     mirror::TopicMirror,
 };
 
@@ -63,6 +65,8 @@ pub struct ConfigsImage {
     tiered: PersistentMap<String, ()>,
     /// The names of the topics that belong to a mirror.
     mirrored: PersistentMap<String, ()>,
+    /// The configs that only some nodes support.
+    requirements: PersistentMap<Requirement, ()>,
     /// The resources that have each config that this version does not know.
     unknown: PersistentMap<String, PersistentMap<ConfigResource, ()>>,
 }
@@ -121,6 +125,20 @@ impl ConfigsImage {
         self.mirrored.keys().map(String::as_str)
     }
 
+    /// One of the configs that need the highest [`MilenaVersion`](crate::gate::MilenaVersion), if any needs one.
+    #[must_use]
+    pub fn requirement(&self) -> Option<&Requirement> {
+        self.requirements.keys().next_back()
+    }
+
+    fn requirements_of(&self, resource: &ConfigResource) -> Vec<Requirement> {
+        Requirement::all_of(resource, self.get(resource).map_or(&NOTHING, |configs| configs))
+    }
+
+    fn forget_requirements(&mut self, resource: &ConfigResource) {
+        self.requirements_of(resource).iter().for_each(|required| _ = self.requirements.remove(required));
+    }
+
     /// The stored configs that this version does not know, sorted by name. They are kept, but have no effect.
     pub fn unknown(&self) -> impl Iterator<Item = UnknownConfig> {
         self.unknown.iter().filter_map(|(name, resources)| {
@@ -152,9 +170,13 @@ impl ConfigsImage {
             .ok_or(ReplayError::Value { field: "ResourceType", value: i64::from(record.resource_type) })?;
         let resource = ConfigResource::new(kind, record.resource_name.to_text());
         let name = record.name.to_text().into_owned();
-        // Another version wrote it, and needs it again after a rollback.
-        if table::is_unknown(kind, &name) {
+        // Another version wrote it, and needs it again after a rollback. Any other name may be part of a secret.
+        if table::is_unknown(kind, &name) && secret::is_like_a_name(&name) {
             self.note_unknown(&name, &resource, record.value.is_some());
+        }
+        let is_gated = Requirement::may_depend_on(&name);
+        if is_gated {
+            self.forget_requirements(&resource);
         }
         match &record.value {
             Some(value) => {
@@ -176,6 +198,9 @@ impl ConfigsImage {
                 }
             }
         }
+        if is_gated {
+            self.requirements_of(&resource).into_iter().for_each(|required| self.requirements.insert(required, ()));
+        }
         if kind == ResourceType::Topic {
             match self.get(&resource).is_some_and(|configs| is_tiered(configs)) {
                 true => self.tiered.insert(resource.name.clone(), ()),
@@ -194,6 +219,7 @@ impl ConfigsImage {
     pub(super) fn forget_topic(&mut self, name: &str, delta: &mut Delta) {
         let resource = ConfigResource::topic(name);
         if let Some(configs) = self.get(&resource).cloned() {
+            self.forget_requirements(&resource);
             self.resources.remove(&resource);
             let unknown = configs.keys().filter(|name| table::is_unknown(ResourceType::Topic, name));
             unknown.for_each(|name| self.note_unknown(name, &resource, false));

@@ -240,6 +240,15 @@ pub struct UnknownConfig {
     pub resources: usize,
 }
 
+/// Brokers and voters that run software which ignores a config of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutdatedNodes {
+    pub nodes: Vec<BrokerId>,
+    /// One such config, and a resource that has it.
+    pub config: String,
+    pub resource: String,
+}
+
 /// The numbers of ACLs whose host is an address range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AclRanges {

@@ -33,6 +33,7 @@ structs! {
         17: overridden_configs,
         18: rack,
         19: unknown_configs,
+        20: outdated_nodes,
     }
     AclRanges { 0: denials, 1: ignored_grants }
     Bounded<T> { 0: items, 1: omitted }
@@ -63,6 +64,7 @@ structs! {
     ImpairmentCheck { 0: stalled_dirs, 1: unreachable_brokers }
     OverriddenConfig { 0: name, 1: static_name, 2: static_value, 3: dynamic_value }
     UnknownConfig { 0: name, 1: example, 2: resources }
+    OutdatedNodes { 0: nodes, 1: config, 2: resource }
     StalledDirectory { 0: dir, 1: is_recovering }
     UnreachableBroker { 0: broker, 1: is_recovering }
 

@@ -98,10 +98,20 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
         impairments: node.impairments.found(),
         overridden_configs: Some(node.metadata_cache.config_layers(&node.image()).overridden_by_default()),
         unknown_configs: Some(node.image().configs.unknown().take(UNKNOWN_CONFIGS_MAX).collect()),
+        outdated_nodes: outdated_nodes(node),
         rack: node.config.rack.clone(),
         ..aged(network.node)
     };
     StatusReport { node: status, relayed: network.relayed.into_iter().map(aged).collect() }
+}
+
+fn outdated_nodes(node: &Node) -> Option<protocol::status::OutdatedNodes> {
+    let image = node.image();
+    let required = image.configs.requirement()?;
+    // This must not wait for the metadata log, whose disk may have stalled.
+    let nodes = required.unmet_by(&image, node.quorum.last_overview().voters.iter().map(|(id, _)| id.0));
+    let (config, resource) = (required.config.clone(), required.resource.to_string());
+    (!nodes.is_empty()).then_some(protocol::status::OutdatedNodes { nodes, config, resource })
 }
 
 fn storage(node: &Node, now: Monotonic) -> StorageStatus {

@@ -347,9 +347,11 @@ fn a_broker_without_mirrors_never_meets_a_read_only_topic() {
     let register = |world: &World| world.controller.register_broker(&old, Former::Gone, Offset(world.log_end));
     assert_eq!(register(&world).unwrap_err().code(), ErrorCode::UNSUPPORTED_VERSION);
     world.stop_t();
+    assert_eq!(register(&world).unwrap_err().code(), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(world.alter_one(of_mirror("dr", &[(crate::mirror::keys::PHASE, Some("stopped"))])).0, OK);
     let registered = register(&world).unwrap();
     world.apply(registered);
-    assert_eq!(world.set_mirror("t", "name=dr,state=LOG_ALIGNMENT,revision=4"), POLICY);
-    assert_eq!(world.create_mirrored("u", "name=dr,state=MIRRORING,revision=1"), POLICY);
-    assert_eq!(world.alter_one(of_mirror("other", &[SERVERS])).0, POLICY);
+    assert_eq!(world.set_mirror("t", "name=dr,state=LOG_ALIGNMENT,revision=4"), INVALID);
+    assert_eq!(world.alter_one(of_mirror("dr", &[(crate::mirror::keys::PHASE, Some("active"))])).0, INVALID);
+    assert_eq!(world.alter_one(of_mirror("other", &[SERVERS])).0, INVALID);
 }
