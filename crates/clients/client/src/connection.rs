@@ -25,7 +25,7 @@ use budget::{Account, Exceeded, Lease};
 use protocol::{
     Decode, Encode, ErrorCode, Reader,
     api::{self, Api, ApiKey, NextFrame, Request},
-    codec::{Format, Message},
+    codec::Format,
     messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse},
     sorted::SortedMap,
     types::Str,
@@ -577,6 +577,9 @@ async fn read_frame(socket: &mut (impl AsyncReadExt + Unpin)) -> Result<Option<V
     Ok((frame.len() == needed).then_some(frame))
 }
 
+/// Version 5 adds nothing that this client uses. An older node would reject it, and version 0 has no features.
+const API_VERSIONS_VERSION: i16 = 4;
+
 /// Asks for the supported versions, on a new socket.
 async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions) -> Result<Versions, ConnectError> {
     let request = ApiVersionsRequest {
@@ -586,7 +589,7 @@ async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions)
         ..ApiVersionsRequest::default()
     };
     let not_kafka = |response| ConnectError::NotKafka { address: address.to_owned(), response };
-    for version in [<ApiVersionsRequest<'_> as Message>::SCHEMA.stable_max, 0] {
+    for version in [API_VERSIONS_VERSION, 0] {
         let client_id = Some(Str::from(&options.client_id));
         let frame = api::request_frame(&request, version, i32::from(version), client_id)
             .expect("the request fits each of its versions");

@@ -89,7 +89,7 @@ pub use self::{
     share::offsets::{ShareBody, ShareEffect, ShareResponse},
     state::{State, share::Topics},
     streams::Aside,
-    transactional::refuse as refuse_txn_offset_commit,
+    transactional::{TXN_TOPIC_IDS_SINCE, refuse as refuse_txn_offset_commit},
 };
 
 /// The client id of Milena's command line. It gets details for which Kafka's messages have no fields.

@@ -1,6 +1,6 @@
-//! ApiVersions (key 18), versions 0–4: which APIs, versions and features a node has.
+//! ApiVersions (key 18), versions 0–5: which APIs, versions and features a node has.
 //!
-//! A node advertises the APIs in [`SERVED_APIS`], with the versions of Kafka 4.3. One range is not true: Produce is
+//! A node advertises the APIs in [`SERVED_APIS`], with the versions of Kafka 4.4. One range is not true: Produce is
 //! advertised from 0 on, although 3 is the lowest version served. Old librdkafka switches compression off where 0 is
 //! missing (KAFKA-18659), so Apache Kafka does the same.
 //!
@@ -8,6 +8,8 @@
 //! - v3: the client sends the name and version of its software. Anything but letters, digits, `-` and `.` in them is
 //!   refused with INVALID_REQUEST.
 //! - v4: lists also those supported features whose minimum is 0. Older clients cannot read them (KAFKA-17492).
+//! - v5: the client may name the cluster and broker that it expects. If they are wrong, it has to bootstrap again
+//!   (KIP-1242).
 //! - A version that is too new gets a response in version 0 with UNSUPPORTED_VERSION (KIP-511); see
 //!   [`unsupported_version`].
 
@@ -29,10 +31,7 @@ pub(crate) fn handle(
     request: ApiVersionsRequest<'_>,
     _: Now,
 ) -> Reply<ApiVersionsResponse<'static>> {
-    if cx.version() >= 3
-        && !(is_software_word(&request.client_software_name) && is_software_word(&request.client_software_version))
-    {
-        let error_code = ErrorCode::INVALID_REQUEST;
+    if let Err(error_code) = check(node, cx, &request) {
         return ApiVersionsResponse { error_code, ..ApiVersionsResponse::default() }.into();
     }
     if cx.version() >= 3 {
@@ -82,6 +81,19 @@ pub(crate) fn handle(
         is_delegated: cx.peer.is_delegated(),
     }
     .into()
+}
+
+fn check(node: &Node, cx: &RequestContext<'_>, request: &ApiVersionsRequest<'_>) -> Result<(), ErrorCode> {
+    let names_software =
+        [&request.client_software_name, &request.client_software_version].into_iter().all(is_software_word);
+    if cx.version() >= 3 && !names_software || request.cluster_id.is_some() != (request.node_id != -1) {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+    let is_misrouted = |cluster: &Str<'_>| *cluster != *node.cluster_id || request.node_id != node.config.node_id;
+    match request.cluster_id.as_ref().is_some_and(is_misrouted) && !cx.peer.is_controller_listener {
+        true => Err(ErrorCode::REBOOTSTRAP_REQUIRED),
+        false => Ok(()),
+    }
 }
 
 /// The response, in version 0, to a version that this node does not know.

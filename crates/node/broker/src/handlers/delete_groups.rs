@@ -1,4 +1,4 @@
-//! DeleteGroups (key 42), versions 0–2: deletes groups without members, and their offsets.
+//! DeleteGroups (key 42), versions 0–3: deletes groups without members, and their offsets.
 //!
 //! Share coordinators keep the progress of share groups. They delete it first.
 

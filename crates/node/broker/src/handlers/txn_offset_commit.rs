@@ -1,4 +1,4 @@
-//! TxnOffsetCommit (key 28), versions 0–5: stores a group's offsets as part of a transaction.
+//! TxnOffsetCommit (key 28), versions 0–6: stores a group's offsets as part of a transaction.
 //!
 //! The offsets are records of the producer in the group's partition of `__consumer_offsets`. So the transaction has to
 //! include that partition before the first of them is written. From v5 on, the transaction's coordinator adds it when
@@ -15,7 +15,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use coordinator::group::{Body, Response, refuse_txn_offset_commit};
+use coordinator::group::{Body, Response, TXN_TOPIC_IDS_SINCE, refuse_txn_offset_commit};
 use coordinator_runtime::{
     GroupClient, GroupCoordinatorService, MemoryReservation, TransactionVerifier, VERIFICATION_TIMEOUT_MS,
     VerificationRequest, VerificationResults,
@@ -97,7 +97,10 @@ fn begin(
 ) -> Result<Begun, ErrorCode> {
     let image = node.image();
     let is_known = |topic: &TxnOffsetCommitRequestTopic<'_>| {
-        let known = image.topics.by_name(&topic.name.to_text());
+        let known = match version {
+            TXN_TOPIC_IDS_SINCE.. => image.topics.by_id(topic.topic_id),
+            _ => image.topics.by_name(&topic.name.to_text()),
+        };
         known.is_some_and(|known| topic.partitions.iter().any(|p| known.partitions.contains_key(&p.partition_index)))
     };
     if request.group_id.is_empty() || !request.topics.iter().any(is_known) {

@@ -45,6 +45,7 @@ mod hostile;
 mod idempotence;
 mod idle;
 mod joining;
+mod kafka_4_4;
 mod kafkas_tiers;
 mod known_bugs;
 mod list_offsets;

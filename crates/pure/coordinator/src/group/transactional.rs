@@ -12,7 +12,8 @@
 use protocol::{
     ErrorCode,
     messages::txn_offset_commit::{
-        TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+        TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+        TxnOffsetCommitResponseTopic,
     },
     types::{Now, Offset, Str},
 };
@@ -28,6 +29,9 @@ use super::{
     state::LaterGroup,
 };
 use crate::runtime::{Token, Writer};
+
+/// From this version on, topics have IDs instead of names, and clients know the errors of the newer groups (KIP-1319).
+pub const TXN_TOPIC_IDS_SINCE: i16 = 6;
 
 impl GroupCoordinator {
     pub(super) fn commit_in_transaction(
@@ -50,7 +54,10 @@ impl GroupCoordinator {
             Writer::Transaction { producer_id: request.producer_id, producer_epoch: request.producer_epoch };
         let mut response = refuse(request, ErrorCode::NONE);
         for (topic, answered) in request.topics.iter().zip(&mut response.topics) {
-            let name = topic.name.to_text();
+            let Some(name) = name_of(caller, topic) else {
+                answered.partitions.iter_mut().for_each(|it| it.error_code = ErrorCode::UNKNOWN_TOPIC_ID);
+                continue;
+            };
             let topic_id = caller.topics.topic_id(&name).unwrap_or_default();
             for (partition, answered) in topic.partitions.iter().zip(&mut answered.partitions) {
                 let index = partition.partition_index;
@@ -83,19 +90,27 @@ impl GroupCoordinator {
     }
 }
 
+fn name_of(caller: &Caller<'_>, topic: &TxnOffsetCommitRequestTopic<'_>) -> Option<String> {
+    match caller.version {
+        TXN_TOPIC_IDS_SINCE.. => caller.topics.topic_name(topic.topic_id),
+        _ => Some(topic.name.to_text().into_owned()),
+    }
+}
+
 fn check(group: &Found<'_>, caller: &Caller<'_>, request: &TxnOffsetCommitRequest<'_>) -> Result<(), GroupError> {
     let generation = request.generation_id;
     let names_member = generation >= 0 || !request.member_id.is_empty() || request.group_instance_id.is_some();
     match group {
         Found::None if generation < 0 => Ok(()),
+        Found::None if caller.version >= TXN_TOPIC_IDS_SINCE => Err(GroupError::NoSuchGroup),
         Found::None => Err(GroupError::IllegalGeneration { current: -1 }),
         Found::Later(LaterGroup::Share(_)) => Err(GroupError::NoSuchGroup),
         Found::Later(group) if generation < 0 && group.is_empty() => Ok(()),
         Found::Classic(group) if generation < 0 && group.phase == Phase::Empty => Ok(()),
         _ if !names_member => Ok(()),
         Found::Later(group) => {
-            let partitions = request.topics.iter().flat_map(|topic| {
-                let name = topic.name.to_text().into_owned();
+            let named = request.topics.iter().filter_map(|topic| Some((name_of(caller, topic)?, topic)));
+            let partitions = named.flat_map(|(name, topic)| {
                 topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
             });
             let partitions = partitions.filter(|(name, index)| caller.topics.has_partition(name, *index));
@@ -107,9 +122,10 @@ fn check(group: &Found<'_>, caller: &Caller<'_>, request: &TxnOffsetCommitReques
                 LaterGroup::Streams(group) => group.check_commit_epoch(&request.member_id, generation, partitions),
                 LaterGroup::Share(_) => Err(GroupError::UnknownMember),
             };
-            // This API knows no stale epochs.
             checked.map_err(|error| match error {
-                GroupError::StaleEpoch => GroupError::IllegalGeneration { current: -1 },
+                GroupError::StaleEpoch if caller.version < TXN_TOPIC_IDS_SINCE => {
+                    GroupError::IllegalGeneration { current: -1 }
+                }
                 error => error,
             })
         }

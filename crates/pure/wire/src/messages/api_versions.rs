@@ -6,7 +6,7 @@ use crate::{ErrorCode, Message, codec::Bytes, types::Str};
 
 /// ApiVersions (key 18): the APIs and features that a node supports.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 18, versions = "0..=5", flexible = "3+", unstable = "5+", listeners = "broker, controller")]
+#[message(key = 18, versions = "0..=5", flexible = "3+", listeners = "broker, controller")]
 pub struct ApiVersionsRequest<'a> {
     /// The name of the client library.
     #[field(versions = "3+", ignorable)]
@@ -40,7 +40,7 @@ pub struct NodeClaim<'a> {
 
 /// The answer to [`ApiVersionsRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 18, versions = "0..=5", flexible = "3+", unstable = "5+")]
+#[message(key = 18, versions = "0..=5", flexible = "3+")]
 pub struct ApiVersionsResponse<'a> {
     /// The error, or none.
     pub error_code: ErrorCode,

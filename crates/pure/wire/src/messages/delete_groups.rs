@@ -6,7 +6,7 @@ use crate::{ErrorCode, Message, types::Str};
 
 /// DeleteGroups (key 42): delete groups and their offsets.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 42, versions = "0..=3", flexible = "2+", unstable = "3+", listeners = "broker")]
+#[message(key = 42, versions = "0..=3", flexible = "2+", listeners = "broker")]
 pub struct DeleteGroupsRequest<'a> {
     /// The ids of the groups to delete.
     pub groups_names: Vec<Str<'a>>,
@@ -14,7 +14,7 @@ pub struct DeleteGroupsRequest<'a> {
 
 /// The answer to [`DeleteGroupsRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 42, versions = "0..=3", flexible = "2+", unstable = "3+")]
+#[message(key = 42, versions = "0..=3", flexible = "2+")]
 pub struct DeleteGroupsResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

@@ -10,7 +10,7 @@ use crate::{
 /// TxnOffsetCommit (key 28): store a group's offsets as part of a transaction.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[frequent]
-#[message(key = 28, versions = "0..=6", flexible = "3+", unstable = "6+", listeners = "broker")]
+#[message(key = 28, versions = "0..=6", flexible = "3+", listeners = "broker")]
 pub struct TxnOffsetCommitRequest<'a> {
     /// The transactional id.
     pub transactional_id: Str<'a>,
@@ -66,7 +66,7 @@ pub struct TxnOffsetCommitRequestTopic<'a> {
 /// The answer to [`TxnOffsetCommitRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
 #[frequent]
-#[message(key = 28, versions = "0..=6", flexible = "3+", unstable = "6+")]
+#[message(key = 28, versions = "0..=6", flexible = "3+")]
 pub struct TxnOffsetCommitResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

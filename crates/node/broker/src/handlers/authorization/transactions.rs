@@ -30,7 +30,7 @@ use protocol::{
     },
 };
 
-use super::{Authorization, AuthorizationContext, Authorize, part, take_refused, whole};
+use super::{Authorization, AuthorizationContext, Authorize, part, take_failed, take_refused, whole};
 use crate::handlers::init_producer_id;
 
 const REFUSED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
@@ -140,9 +140,13 @@ impl Authorize<TxnOffsetCommitResponse<'static>> for TxnOffsetCommitRequest<'_> 
         } else {
             None
         };
-        let refused = take_refused(&mut self.topics, |topic| code.is_none() && by.may_topic(Read, &topic.name));
-        let error_code = code.unwrap_or(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-        let refused = refused.into_iter().map(|topic: TxnOffsetCommitRequestTopic<'_>| TxnOffsetCommitResponseTopic {
+        let check = |topic: &TxnOffsetCommitRequestTopic<'_>| match code {
+            Some(code) => Err(code),
+            None => by.check_named(Read, &topic.name, topic.topic_id, coordinator::group::TXN_TOPIC_IDS_SINCE),
+        };
+        let refused = take_failed(&mut self.topics, check);
+        let refused = refused.into_iter().map(|(topic, error_code)| TxnOffsetCommitResponseTopic {
+            topic_id: topic.topic_id,
             name: topic.name.into_owned(),
             partitions: topic
                 .partitions
@@ -152,7 +156,6 @@ impl Authorize<TxnOffsetCommitResponse<'static>> for TxnOffsetCommitRequest<'_> 
                     error_code,
                 })
                 .collect(),
-            ..TxnOffsetCommitResponseTopic::default()
         });
         let refused: Vec<_> = refused.collect();
         if code.is_some() {
