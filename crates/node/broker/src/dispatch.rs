@@ -320,6 +320,9 @@ fn route(
         ApiKey::CONSUMER_GROUP_DESCRIBE => decode_and_handle(node, cx, reader, now, h::consumer_group_describe::handle),
         ApiKey::STREAMS_GROUP_HEARTBEAT => decode_and_handle(node, cx, reader, now, h::streams_group_heartbeat::handle),
         ApiKey::STREAMS_GROUP_DESCRIBE => decode_and_handle(node, cx, reader, now, h::streams_group_describe::handle),
+        ApiKey::STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE => {
+            decode_and_handle(node, cx, reader, now, h::streams_group_topology_description_update::handle)
+        }
         ApiKey::ALTER_PARTITION => decode_and_handle(node, cx, reader, now, h::alter_partition::handle),
         ApiKey::BROKER_REGISTRATION => decode_and_handle(node, cx, reader, now, h::broker_registration::handle),
         ApiKey::BROKER_HEARTBEAT => decode_and_handle(node, cx, reader, now, h::broker_heartbeat::handle),

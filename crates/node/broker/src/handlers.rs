@@ -140,6 +140,7 @@ pub(crate) mod share_group_offsets;
 pub(crate) mod share_group_state;
 pub(crate) mod streams_group_describe;
 pub(crate) mod streams_group_heartbeat;
+pub(crate) mod streams_group_topology_description_update;
 pub(crate) mod sync_group;
 pub(crate) mod telemetry;
 pub(crate) mod txn_offset_commit;

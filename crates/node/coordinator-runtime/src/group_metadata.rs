@@ -244,6 +244,13 @@ impl ClusterMetadata for Snapshot {
         (member.state == TopicState::Mirroring).then_some(member.revision)
     }
 
+    fn group_text(&self, group: &str, name: &str) -> String {
+        let def = table::find(ResourceType::Group, name).unwrap_or_else(|| panic!("there is no group config {name}"));
+        let (own, none) = (self.image.configs.get(&ConfigResource::new(ResourceType::Group, group)), Overrides::new());
+        let value = self.metadata_cache.config_layers(&self.image).effective(def, own.map_or(&none, |own| own));
+        value.map(|value| value.to_string()).unwrap_or_default()
+    }
+
     fn group_setting(&self, group: &str, name: &str) -> i32 {
         if let Some(own) = self.image.configs.get(&ConfigResource::new(ResourceType::Group, group)) {
             return self.setting(own, name);

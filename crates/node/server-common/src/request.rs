@@ -375,6 +375,7 @@ pub const SERVED_APIS: &[(ApiKey, ListenerType)] = &[
     (ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
     (ApiKey::ALTER_SHARE_GROUP_OFFSETS, ListenerType::Broker),
     (ApiKey::DELETE_SHARE_GROUP_OFFSETS, ListenerType::Broker),
+    (ApiKey::STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, ListenerType::Broker),
     (ApiKey::UNREGISTER_CONTROLLER, ListenerType::Both),
 ];
 

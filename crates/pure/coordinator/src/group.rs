@@ -88,7 +88,7 @@ pub use self::{
     request::{Body, Caller, Request, Response},
     share::offsets::{ShareBody, ShareEffect, ShareResponse},
     state::{State, share::Topics},
-    streams::Aside,
+    streams::{Aside, task_offsets::TaskOffsets},
     transactional::{TXN_TOPIC_IDS_SINCE, refuse as refuse_txn_offset_commit},
 };
 
@@ -193,6 +193,7 @@ pub struct Soft {
     loaded_at: Timestamp,
     /// State of streams groups that is not in their records.
     streams: SortedMap<Arc<str>, Aside>,
+    task_offsets: SortedMap<Arc<str>, streams::task_offsets::GroupTaskOffsets>,
     /// Share groups in which a heartbeat changes nothing while the metadata have this version.
     shares_settled: SortedMap<Arc<str>, u64>,
     /// What each mirrored group had committed at the source.
@@ -226,6 +227,8 @@ pub enum Change {
     Checked(Arc<str>, Checked),
     /// State of a streams group that is not in its records.
     Streams(Arc<str>, Box<Aside>),
+    /// What a member of a streams group has on its disk; `None` once it is gone.
+    TaskOffsets(Arc<str>, Arc<str>, Option<TaskOffsets>),
     /// Whether heartbeats change nothing in a share group while the metadata have this version.
     ShareSettled(Arc<str>, Option<u64>),
     /// A mirror has compared a group's offset for a topic and partition with the source's.
@@ -536,6 +539,7 @@ impl Coordinator for GroupCoordinator {
                     self.soft.source_offsets.remove(&id);
                 }
                 self.soft.streams.remove(&id);
+                self.soft.task_offsets.remove(&id);
                 self.soft.shares_settled.remove(&id);
             }
             Change::Loaded(at) => {
@@ -567,6 +571,12 @@ impl Coordinator for GroupCoordinator {
             }
             Change::Checked(id, checked) => drop(self.soft.checked.insert(id, checked)),
             Change::Streams(id, aside) => drop(self.soft.streams.insert(id, *aside)),
+            Change::TaskOffsets(id, member, Some(it)) => {
+                self.soft.task_offsets.entry(id).or_default().insert(member, it);
+            }
+            Change::TaskOffsets(id, member, None) => {
+                _ = self.soft.task_offsets.get_mut(&id).map(|it| it.remove(&member))
+            }
             Change::ShareSettled(id, Some(version)) => _ = self.soft.shares_settled.insert(id, version),
             Change::ShareSettled(id, None) => _ = self.soft.shares_settled.remove(&id),
             Change::SourceOffset(id, key, it) => _ = self.soft.source_offsets.entry(id).or_default().insert(key, it),

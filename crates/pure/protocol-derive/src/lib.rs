@@ -17,7 +17,7 @@
 //! | `key = 1` | API key or record type; left out for what has none |
 //! | `versions = "4..=18"` | the versions that exist: `"3"`, `"4..=18"` |
 //! | `flexible = "12+"` | the first flexible version; left out where none is |
-//! | `unstable = "18+"` | versions that exist for tools and are not advertised: Kafka 4.3 has them as unstable or not at all |
+//! | `unstable = "18+"` | versions that exist for tools and are not advertised: Kafka has them as unstable or not at all |
 //! | `listeners = "broker, controller"` | where a request may be sent |
 //! | nothing | a struct inside a message; it follows the version of the whole |
 //! | `#[frequent]` | a codec of its own |
@@ -30,7 +30,7 @@
 //! | `default = -1` | the value where the version lacks it; else `Default::default()` |
 //! | `ignorable` | a value is dropped silently in a version that lacks it, instead of an error |
 //! | `name = "isKRaftBroker"` | Kafka's name in JSON, where it is not the field's own in camel case |
-//! | `unstable` | only Kafka 4.4 has it, in a version that 4.3 has as well |
+//! | `unstable` | only an unreleased Kafka has it, in a version that is already stable |
 //! | `flexible = "none"` | not compact in a flexible version either; one field of Kafka's is so |
 //!
 //! Contradictions are compile errors at the attribute. The macro also implements `Default` with the given defaults, and

@@ -2,6 +2,7 @@ use std::{net::SocketAddr, time::Instant};
 
 use protocol::{
     api::write_response,
+    codec::Message,
     codec::Writer,
     messages::{
         api_versions::ApiVersion,

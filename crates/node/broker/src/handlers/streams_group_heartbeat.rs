@@ -1,5 +1,5 @@
-//! StreamsGroupHeartbeat (key 88), version 0: a thread of a Kafka Streams application joins, stays or leaves, and
-//! learns its tasks.
+//! StreamsGroupHeartbeat (key 88), versions 0 and 1: a thread of a Kafka Streams application joins, stays or leaves,
+//! and learns its tasks.
 //!
 //! The rules are the coordinator's: [`coordinator::group`]. As in Kafka, the feature `streams.version` and the config
 //! `group.coordinator.rebalance.protocols` can turn these groups off.

@@ -55,6 +55,10 @@ pub trait ClusterMetadata {
     }
     /// The value of a group's numeric config, such as `consumer.session.timeout.ms`, within the limits of the broker.
     fn group_setting(&self, group: &str, name: &str) -> i32;
+    /// The value of any other config of a group, as DescribeConfigs shows it.
+    fn group_text(&self, _group: &str, _name: &str) -> String {
+        String::new()
+    }
 }
 
 /// Gives a coordinator the metadata when it acts because time has passed, without a request that brings them.

@@ -8,11 +8,13 @@
 //!
 //! - [`internal_topics`]: which topics are needed, and how many tasks there are.
 //! - [`target`]: the assignment that the group moves towards. [`reconcile`]: how a member gets there.
+//! - [`static_members`]: members that keep their tasks across a restart.
+//! - [`task_offsets`]: the state that members have on their disks.
 //! - [`endpoints`]: where the application answers queries about its state.
 //! - [`offsets`]: who may commit and read offsets.
 //! - [`describe`]: the answer to StreamsGroupDescribe.
 //!
-//! As in Kafka 4.3, a group keeps its topology, and there are no static members, patterns or warm-up tasks.
+//! As in Kafka 4.4, a group keeps its topology, source topics cannot be patterns, and no warm-up tasks are assigned.
 //!
 //! Source: Kafka `GroupMetadataManager.streamsGroupHeartbeat`, `streamsGroupLeave`.
 
@@ -20,20 +22,22 @@ use std::sync::Arc;
 
 use protocol::{
     messages::streams_group_heartbeat::{
-        RequestTaskIds, ResponseTaskIds, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+        ResponseTaskIds, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
     },
-    sorted::SortedSet,
-    types::{Now, Str, Timestamp},
+    types::{Now, Timestamp},
 };
 
 use self::{
     error::StreamsError,
     internal_topics::{Configured, configure},
     reconcile::Step,
+    static_members::LEAVE_TEMPORARILY,
+    task_offsets::TaskOffsets,
+    validation::{check, check_epoch, check_reported, reported},
 };
 use super::{
     Alarm, Caller, Change, ClusterMetadata, Due, Effect, Found, GroupCoordinator, Outcome,
-    assignor::{Role, Task, Tasks},
+    assignor::{Role, Tasks},
     classic::{Phase, span_ms},
     history::{Cause, name},
     records as classic_records,
@@ -43,7 +47,7 @@ use super::{
         LaterGroup,
         streams::{Member, MemberState, OwnedTasks, Pairs, ROLES, StreamsGroup, Topology},
     },
-    text, too_long,
+    text,
 };
 use crate::runtime::Token;
 
@@ -54,7 +58,10 @@ mod internal_topics;
 pub(super) mod offsets;
 mod reconcile;
 pub(super) mod records;
+mod static_members;
 mod target;
+pub(super) mod task_offsets;
+mod validation;
 
 /// The epoch with which a member leaves.
 const LEAVE: i32 = -1;
@@ -90,7 +97,7 @@ impl GroupCoordinator {
         request: StreamsGroupHeartbeatRequest<'_>,
     ) -> Outcome {
         let decided = check(caller, &request).and_then(|()| match request.member_epoch {
-            LEAVE => self.leave_streams_group(now, &request),
+            LEAVE | LEAVE_TEMPORARILY => self.leave_streams_group(now, &request),
             _ => self.stay_in_streams_group(now, caller, &request),
         });
         let (mut outcome, response, missing) = decided.unwrap_or_else(|error| {
@@ -125,13 +132,17 @@ impl GroupCoordinator {
             Found::None => return Err(StreamsError::NoSuchGroup(format!("Streams group {id} not found."))),
             _ => return Err(StreamsError::NoSuchGroup(format!("Group {id} is not a streams group."))),
         };
+        let replaced = static_members::predecessor(group, request)?
+            .map(|old| static_members::replace(&id, group, old, text(&request.member_id), &mut outcome))
+            .transpose()?;
+        let group = replaced.as_ref().unwrap_or(group);
         let member = self.streams_member(&id, group, &text(&request.member_id), joins)?;
         let reported = reported(request);
         check_epoch(&member, request.member_epoch, reported.as_ref())?;
 
         let updated = said(&member, caller, request);
-        let mut raise = updated != *member;
-        if raise {
+        let mut raise = static_members::affects_assignment(&member, &updated);
+        if updated != *member {
             outcome.records.push(records::member(&id, &updated).map_err(|_| too_long_text())?);
         }
         let topology = match (&request.topology, group.topology()) {
@@ -160,6 +171,7 @@ impl GroupCoordinator {
         let configured = Arc::clone(&checked.configured);
         let validated = if configured.problem.is_none() { topology.epoch } else { -1 };
         check_reported(&configured, reported.as_ref())?;
+        let offsets = TaskOffsets::updated(self.task_offsets(&id, &updated.id), request, &configured);
         let configs = self.assignment_configs(&id, caller.topics);
         raise |= checked.hash != group.metadata_hash
             || validated != group.validated_topology_epoch
@@ -185,6 +197,12 @@ impl GroupCoordinator {
             let (of_member, of_group) = (updated.topology_epoch, topology.epoch);
             tell(0, format!("the member's topology epoch is {of_member}, but the group's is {of_group}"));
         }
+        // Older clients fail on this status.
+        if caller.version >= 1
+            && let Some(tags) = missing_tags(&configs, &updated)
+        {
+            tell(6, format!("Missing required client tags: {tags}. Set them with client.tag.NAME."));
+        }
         let setting = |name| caller.topics.group_setting(&id, name);
         let first = Alarm::new(&id, &Arc::default(), Due::FirstAssignment);
         let delay_ms = setting("streams.initial.rebalance.delay.ms");
@@ -203,7 +221,10 @@ impl GroupCoordinator {
             tell(5, "Assignment delayed due to the configured assignment interval.".to_owned());
             (group.target_epoch(), known_target())
         } else {
-            let targets = target::assign(group, Some(&updated), &topology, &configured, &configs);
+            let local = |member: &str| {
+                offsets.as_ref().filter(|_| member == &*updated.id).or_else(|| self.task_offsets(&id, member))
+            };
+            let targets = target::assign(group, Some(&updated), &topology, &configured, &configs, &local);
             outcome.records.extend(target::records(&id, group, &targets, epoch, now));
             (
                 epoch,
@@ -252,9 +273,11 @@ impl GroupCoordinator {
         let answers = has_moved || next.epoch != member.epoch || reported.as_ref().is_some_and(missed);
         let stops = request.shutdown_application.then(|| Arc::clone(&next.id));
         let endpoints_changed = next.endpoint != member.endpoint || (has_moved && next.endpoint.is_some());
+        // Static members stay in the group when they shut down.
+        let is_running = || group.members().values().any(|member| member.epoch != LEAVE_TEMPORARILY);
         let aside = Aside {
             checked: Some((version, checked)),
-            stopped_by: before.stopped_by.clone().filter(|_| !group.is_empty()).or(stops),
+            stopped_by: before.stopped_by.clone().filter(|_| is_running()).or(stops),
             endpoint_epoch: before.endpoint_epoch + i32::from(endpoints_changed),
         };
         if let Some(member) = &aside.stopped_by {
@@ -266,6 +289,12 @@ impl GroupCoordinator {
             member_id: sent(&next.id),
             member_epoch: next.epoch,
             heartbeat_interval_ms: setting("streams.heartbeat.interval.ms"),
+            task_offset_interval_ms: setting("streams.task.offset.interval.ms"),
+            acceptable_recovery_lag: caller
+                .topics
+                .group_text(&id, "streams.acceptable.recovery.lag")
+                .parse()
+                .unwrap_or(-1),
             status: Some(status),
             active_tasks,
             standby_tasks,
@@ -275,6 +304,9 @@ impl GroupCoordinator {
                 .then(|| endpoints::all(caller, group, &next, &topology)),
             ..StreamsGroupHeartbeatResponse::default()
         };
+        if offsets.is_some() {
+            outcome.changes.push(Change::TaskOffsets(Arc::clone(&id), Arc::clone(&next.id), offsets));
+        }
         if aside != before {
             outcome.changes.push(Change::Streams(id, Box::new(aside)));
         }
@@ -300,7 +332,14 @@ impl GroupCoordinator {
     /// The settings that an assignment depends on, as Kafka stores them.
     fn assignment_configs(&self, id: &str, topics: &dyn ClusterMetadata) -> Pairs {
         let standbys = topics.group_setting(id, "streams.num.standby.replicas");
-        Pairs::from([(target::STANDBYS.into(), standbys.to_string().into())])
+        let mut configs = Pairs::from([(target::STANDBYS.into(), standbys.to_string().into())]);
+        let tags = topics.group_text(id, "streams.rack.aware.assignment.tags");
+        configs.extend((!tags.is_empty()).then(|| (target::RACK_AWARE_TAGS.into(), tags.into())));
+        configs
+    }
+
+    fn task_offsets(&self, group: &str, member: &str) -> Option<&TaskOffsets> {
+        self.soft.task_offsets.get(group)?.get(member)
     }
 
     fn leave_streams_group(&self, now: Now, request: &StreamsGroupHeartbeatRequest<'_>) -> Decided {
@@ -309,8 +348,12 @@ impl GroupCoordinator {
             Found::Later(LaterGroup::Streams(group)) => group,
             _ => return Err(StreamsError::NoSuchGroup(format!("Group {id} is not a streams group."))),
         };
+        static_members::predecessor(group, request)?;
         let member = self.streams_member(&id, group, &text(&request.member_id), false)?;
-        let mut outcome = without_member(&id, group, &member, Cause::Left, now);
+        let mut outcome = match request.member_epoch {
+            LEAVE_TEMPORARILY => static_members::leave(&id, &member),
+            _ => without_member(&id, group, &member, Cause::Left, now),
+        };
         let before = self.soft.streams.get(&id).cloned().unwrap_or_default();
         if request.shutdown_application && before.stopped_by.is_none() {
             let aside = Aside { stopped_by: Some(Arc::clone(&member.id)), ..before };
@@ -318,7 +361,7 @@ impl GroupCoordinator {
         }
         let response = StreamsGroupHeartbeatResponse {
             member_id: sent(&member.id),
-            member_epoch: LEAVE,
+            member_epoch: request.member_epoch,
             ..StreamsGroupHeartbeatResponse::default()
         };
         Ok((outcome, response, Vec::new()))
@@ -374,7 +417,8 @@ impl GroupCoordinator {
             && !group.is_empty()
             && group.epoch() > group.target_epoch()
         {
-            let targets = target::assign(group, None, topology, &checked.configured, &group.assignment_configs);
+            let local = |member: &str| self.task_offsets(id, member);
+            let targets = target::assign(group, None, topology, &checked.configured, &group.assignment_configs, &local);
             outcome.records = target::records(id, group, &targets, group.epoch(), now);
         }
         outcome
@@ -384,21 +428,34 @@ impl GroupCoordinator {
 /// Removes a member, and raises the epoch of the group, so that it gets another assignment.
 fn without_member(id: &Arc<str>, group: &StreamsGroup, member: &Member, why: fn(String) -> Cause, now: Now) -> Outcome {
     let mut outcome = Outcome::nothing();
-    outcome.records.extend(records::without_member(id, &member.id));
+    forget_member(id, member, &mut outcome);
     let (hash, validated) = (group.metadata_hash, group.validated_topology_epoch);
     outcome.records.push(records::epoch(id, group.epoch() + 1, hash, validated, &group.assignment_configs));
     if group.members().len() == 1 {
         // Nothing is left to assign. Timestamp 0 spares the next member the assignment interval.
         outcome.records.push(records::target_epoch(id, group.epoch() + 1, Timestamp(0)));
     }
-    for due in [Due::Heartbeat, Due::Revocation] {
-        outcome.changes.push(Change::Alarm(Alarm::new(id, &member.id, due), None));
-    }
     let cause = why(name(&member.client_id, &member.id));
     outcome.changes.push(Change::Rebalance(Arc::clone(id), group.epoch() + 1, cause, now));
     // If it was the last one, that is all.
     outcome.changes.push(Change::Reconciled(Arc::clone(id), now));
     outcome
+}
+
+/// Deletes a member's records, alarms and task offsets.
+fn forget_member(id: &Arc<str>, member: &Member, outcome: &mut Outcome) {
+    outcome.records.extend(records::without_member(id, &member.id));
+    for due in [Due::Heartbeat, Due::Revocation] {
+        outcome.changes.push(Change::Alarm(Alarm::new(id, &member.id, due), None));
+    }
+    outcome.changes.push(Change::TaskOffsets(Arc::clone(id), Arc::clone(&member.id), None));
+}
+
+/// The tags of `streams.rack.aware.assignment.tags` that a member lacks, if any.
+fn missing_tags(configs: &Pairs, member: &Member) -> Option<String> {
+    let required = configs.get(target::RACK_AWARE_TAGS)?.split(',');
+    let missing: Vec<_> = required.filter(|tag| !member.tags.contains_key(*tag)).collect();
+    (!missing.is_empty()).then(|| missing.join(", "))
 }
 
 /// Compares a topology with the topics.
@@ -408,108 +465,6 @@ fn checked(topology: &Topology, topics: &dyn ClusterMetadata) -> Result<Checked,
 
 fn too_long_text() -> StreamsError {
     StreamsError::Invalid("a string is too long".to_owned())
-}
-
-/// Checks what can be checked without the group.
-fn check(caller: &Caller<'_>, request: &StreamsGroupHeartbeatRequest<'_>) -> Result<(), StreamsError> {
-    let is_blank = |text: &Str<'_>| text.to_text().trim().is_empty();
-    let all_tasks = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
-    let reports = all_tasks.iter().filter(|tasks| tasks.is_some()).count();
-    let subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
-    let has_pattern = subtopologies.clone().any(|of| !of.source_topic_regex.is_empty());
-    let joins = request.member_epoch == 0;
-    // These texts are Kafka's, because tools look for them.
-    let invalid = if request.instance_id.is_some() {
-        "Static membership is not yet supported."
-    } else if request.task_offsets.is_some() {
-        "TaskOffsets are not supported yet."
-    } else if request.task_end_offsets.is_some() {
-        "TaskEndOffsets are not supported yet."
-    } else if request.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty()) {
-        "WarmupTasks are not supported yet."
-    } else if has_pattern {
-        "Regular expressions for source topics are not supported yet."
-    } else if is_blank(&request.member_id) {
-        "MemberId can't be empty."
-    } else if is_blank(&request.group_id) {
-        "GroupId can't be empty."
-    } else if request.rack_id.as_ref().is_some_and(is_blank) {
-        "RackId can't be empty."
-    } else if joins && request.rebalance_timeout_ms == -1 {
-        "RebalanceTimeoutMs must be provided in first request."
-    } else if joins && all_tasks.iter().any(|tasks| tasks.as_ref().is_none_or(|tasks| !tasks.is_empty())) {
-        "ActiveTasks, StandbyTasks and WarmupTasks must be empty when (re-)joining."
-    } else if joins && request.topology.is_none() {
-        "Topology must be non-null when (re-)joining."
-    } else if request.member_epoch < LEAVE {
-        "MemberEpoch is invalid."
-    } else if ![0, all_tasks.len()].contains(&reports) {
-        "If one task-type is non-null, all must be non-null."
-    } else if !joins && request.topology.is_some() {
-        "Topology can only be provided when (re-)joining."
-    } else if too_long(&request.member_id) || caller.client_id.len().max(caller.client_host.len()) > i16::MAX as usize {
-        "A string is too long."
-    } else {
-        return request.topology.as_ref().map_or(Ok(()), |topology| {
-            let changelogs = topology.subtopologies.iter().flat_map(|of| &of.state_changelog_topics);
-            let ids: SortedSet<_> = topology.subtopologies.iter().map(|of| of.subtopology_id.to_text()).collect();
-            // Apache Kafka could not load such a group.
-            if topology.epoch < 0 || ids.len() < topology.subtopologies.len() {
-                return Err(StreamsError::Topology("the topology has a negative epoch or a duplicate ID".to_owned()));
-            }
-            match changelogs.into_iter().find(|topic| topic.partitions != 0) {
-                Some(topic) => Err(StreamsError::Topology(format!(
-                    "changelog topic {} has one partition per task, so it must not specify a partition count ({})",
-                    topic.name, topic.partitions
-                ))),
-                None => Ok(()),
-            }
-        });
-    };
-    Err(StreamsError::Invalid(invalid.to_owned()))
-}
-
-/// The tasks that a member reports; `None` if the request leaves them out.
-fn reported(request: &StreamsGroupHeartbeatRequest<'_>) -> Option<Tasks> {
-    let kinds = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
-    let mut reported = Tasks::new();
-    for (role, tasks) in ROLES.into_iter().zip(kinds) {
-        for RequestTaskIds { subtopology_id, partitions } in tasks.as_ref()? {
-            let subtopology = text(subtopology_id);
-            let task = |partition: &i32| Task { role, subtopology: Arc::clone(&subtopology), partition: *partition };
-            reported.extend(partitions.iter().map(task));
-        }
-    }
-    Some(reported)
-}
-
-/// Checks that a member reports only tasks that exist. While topics are missing, that is unknown.
-fn check_reported(configured: &Configured, reported: Option<&Tasks>) -> Result<(), StreamsError> {
-    let Some(tasks) = configured.tasks.as_ref().filter(|_| configured.problem.is_none()) else { return Ok(()) };
-    for Task { subtopology, partition, .. } in reported.into_iter().flatten() {
-        let Some(count) = tasks.get(subtopology) else {
-            return Err(StreamsError::Invalid(format!("Subtopology {subtopology} does not exist in the topology.")));
-        };
-        if !(0..*count).contains(partition) {
-            return Err(StreamsError::Invalid(format!(
-                "task {partition} is out of range for subtopology {subtopology}, whose task count is {count}"
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Checks the epoch of a member's heartbeat.
-fn check_epoch(member: &Member, received: i32, reported: Option<&Tasks>) -> Result<(), StreamsError> {
-    // It may have missed the response with the new epoch, if it has nothing that it should not have.
-    let missed = || {
-        received == member.previous_epoch
-            && reported.is_some_and(|tasks| tasks.iter().all(|task| member.assigned.contains_key(task)))
-    };
-    if received == 0 || received == member.epoch || (received < member.epoch && missed()) {
-        return Ok(());
-    }
-    Err(StreamsError::Fenced { received, known: member.epoch })
 }
 
 /// The member, updated with what the request says. What it does not mention stays.
@@ -522,6 +477,7 @@ fn said(member: &Member, caller: &Caller<'_>, request: &StreamsGroupHeartbeatReq
     let endpoint = request.user_endpoint.as_ref().map(|endpoint| (text(&endpoint.host), endpoint.port));
     let timeout_ms = Some(request.rebalance_timeout_ms).filter(|timeout_ms| *timeout_ms != -1);
     Member {
+        instance_id: request.instance_id.as_ref().map(text).or_else(|| member.instance_id.clone()),
         rack_id: request.rack_id.as_ref().map(text).or_else(|| member.rack_id.clone()),
         client_id: share(&member.client_id, caller.client_id),
         client_host: share(&member.client_host, caller.client_host),

@@ -98,7 +98,7 @@ static BROKER: LazyLock<Table> = LazyLock::new(|| {
 });
 static TOPIC: LazyLock<Table> =
     LazyLock::new(|| Table::of(&[topic::TOPIC, internal::TOPIC, milena::TOPIC, milena::SCHEMA_IDS]));
-static GROUP: LazyLock<Table> = LazyLock::new(|| Table::of(&[group::GROUP]));
+static GROUP: LazyLock<Table> = LazyLock::new(|| Table::of(&[group::GROUP, internal::GROUP]));
 static CLIENT_METRICS: LazyLock<Table> = LazyLock::new(|| Table::of(&[group::CLIENT_METRICS]));
 
 fn table(resource: ResourceType) -> &'static Table {

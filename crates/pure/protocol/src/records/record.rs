@@ -42,6 +42,16 @@ pub struct Record<'a> {
     pub size: usize,
 }
 
+impl Record<'_> {
+    /// Its size in bytes without its length field.
+    #[must_use]
+    pub fn body_size(&self) -> usize {
+        // A zigzag varint of `n` bytes holds `7 * n - 1` bits.
+        let length_size = (1..5).find(|n| self.size - n < 1 << (7 * n - 1)).unwrap_or(5);
+        self.size - length_size
+    }
+}
+
 /// A record's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {

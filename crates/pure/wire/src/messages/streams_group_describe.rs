@@ -10,7 +10,7 @@ use crate::{
 
 /// StreamsGroupDescribe (key 89): the state and members of streams groups.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 89, versions = "0..=1", flexible = "0+", unstable = "1+", listeners = "broker")]
+#[message(key = 89, versions = "0..=1", flexible = "0+", listeners = "broker")]
 pub struct StreamsGroupDescribeRequest<'a> {
     /// The ids of the groups.
     pub group_ids: Vec<Str<'a>>,
@@ -23,7 +23,7 @@ pub struct StreamsGroupDescribeRequest<'a> {
 
 /// The answer to [`StreamsGroupDescribeRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 89, versions = "0..=1", flexible = "0+", unstable = "1+")]
+#[message(key = 89, versions = "0..=1", flexible = "0+")]
 pub struct StreamsGroupDescribeResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

@@ -9,7 +9,7 @@ use crate::{
 
 /// StreamsGroupHeartbeat (key 88): a member of a streams group reports that it is alive, and gets its tasks.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 88, versions = "0..=1", flexible = "0+", unstable = "1+", listeners = "broker")]
+#[message(key = 88, versions = "0..=1", flexible = "0+", listeners = "broker")]
 pub struct StreamsGroupHeartbeatRequest<'a> {
     /// The id of the group.
     pub group_id: Str<'a>,
@@ -151,7 +151,7 @@ pub struct TaskOffset<'a> {
 
 /// The answer to [`StreamsGroupHeartbeatRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 88, versions = "0..=1", flexible = "0+", unstable = "1+")]
+#[message(key = 88, versions = "0..=1", flexible = "0+")]
 pub struct StreamsGroupHeartbeatResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

@@ -7,7 +7,7 @@ use crate::{ErrorCode, Message, types::Str};
 /// StreamsGroupTopologyDescriptionUpdate (key 93): a member describes its topology, for tools. New in Kafka
 /// 4.4.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 93, versions = "0", flexible = "0+", unstable = "0+", listeners = "broker")]
+#[message(key = 93, versions = "0", flexible = "0+", listeners = "broker")]
 pub struct StreamsGroupTopologyDescriptionUpdateRequest<'a> {
     /// The id of the group.
     pub group_id: Str<'a>,
@@ -66,7 +66,7 @@ pub struct TopologyDescription<'a> {
 
 /// The answer to [`StreamsGroupTopologyDescriptionUpdateRequest`].
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(key = 93, versions = "0", flexible = "0+", unstable = "0+")]
+#[message(key = 93, versions = "0", flexible = "0+")]
 pub struct StreamsGroupTopologyDescriptionUpdateResponse<'a> {
     /// How long the client must pause because of a quota, in milliseconds.
     pub throttle_time_ms: i32,

@@ -32,10 +32,10 @@ pub struct StreamsGroupMetadataValue<'a> {
     #[field(tag = 1, nullable, default = Some(Default::default()))]
     pub last_assignment_configs: Option<Vec<LastAssignmentConfig<'a>>>,
     /// The topology epoch whose description is stored; -1 if none is, -2 if that is uncertain.
-    #[field(tag = 2, default = -1, unstable)]
+    #[field(tag = 2, default = -1)]
     pub stored_description_topology_epoch: i32,
     /// The topology epoch whose description was refused permanently; -1 if none was.
-    #[field(tag = 3, default = -1, unstable)]
+    #[field(tag = 3, default = -1)]
     pub failed_description_topology_epoch: i32,
 }
 

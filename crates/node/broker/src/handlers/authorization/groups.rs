@@ -32,6 +32,9 @@ use protocol::{
         share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
         streams_group_describe as streams,
         streams_group_heartbeat::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse},
+        streams_group_topology_description_update::{
+            StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+        },
         sync_group::{SyncGroupRequest, SyncGroupResponse},
     },
     types::{BrokerId, LeaderEpoch, Offset, Str, Uuid},
@@ -50,6 +53,8 @@ whole! {
         |request, by| by.may_group(Read, &request.group_id);
     LeaveGroupRequest<'_> => LeaveGroupResponse<'static>: GROUP_AUTHORIZATION_FAILED,
         |request, by| by.may_group(Read, &request.group_id);
+    StreamsGroupTopologyDescriptionUpdateRequest<'_> => StreamsGroupTopologyDescriptionUpdateResponse<'static>:
+        GROUP_AUTHORIZATION_FAILED, |request, by| by.may_group(Read, &request.group_id);
     SyncGroupRequest<'_> => SyncGroupResponse<'static>: GROUP_AUTHORIZATION_FAILED,
         |request, by| by.may_group(Read, &request.group_id);
 }

@@ -109,7 +109,7 @@ fn round(members: &[TaskMember<'_>], subtopologies: &[Subtopology<'_>], standbys
 
     let mut crew = Crew::new(members, tasks.len(), stateful.len() * standbys);
     let mut free: Vec<usize> = (0..tasks.len()).collect();
-    for role in [Role::Active, Role::Standby] {
+    for role in [Role::Active, Role::Standby, Role::Warmup] {
         free.retain(|task| {
             let quota = crew.active.each();
             let fitting = had(role, *task).filter(|member| crew.counts[*member] < quota);
@@ -129,9 +129,9 @@ fn round(members: &[TaskMember<'_>], subtopologies: &[Subtopology<'_>], standbys
         for _ in 0..standbys {
             let quota = crew.all.each();
             let fits = |member: &usize| crew.counts[*member] < quota && !crew.process(*member).tasks.contains(&task);
+            let idlest = |role| had(role, task).filter(fits).min_by_key(|member| crew.load(*member));
             let before = had(Role::Active, task).find(fits);
-            let before =
-                before.or_else(|| had(Role::Standby, task).filter(fits).min_by_key(|member| crew.load(*member)));
+            let before = before.or_else(|| idlest(Role::Standby)).or_else(|| idlest(Role::Warmup));
             match before {
                 Some(member) => crew.give(member, task, Role::Standby),
                 None => free.push(task),

@@ -60,6 +60,8 @@ pub(in crate::group) struct StreamsGroup {
     pub target_time: Timestamp,
     topology: Option<Arc<Topology>>,
     members: SharedMap<Arc<str>, Arc<Member>>,
+    /// The member with each instance ID.
+    instances: SharedMap<Arc<str>, Arc<str>>,
     at_rest: AtRest,
     targets: SharedMap<Arc<str>, Arc<Tasks>>,
     /// The members that have each task, or still have to give it up.
@@ -105,7 +107,7 @@ pub(in crate::group) struct Member {
     /// The address at which the application answers queries about its state.
     pub endpoint: Option<(Arc<str>, u16)>,
     pub tags: Arc<Pairs>,
-    /// The epoch up to which it has followed the group.
+    /// The epoch up to which it has followed the group; -2 for a static member that has left temporarily.
     pub epoch: i32,
     /// Its epoch before that, in case it did not get the answer.
     pub previous_epoch: i32,
@@ -392,6 +394,21 @@ impl StreamsGroup {
         })
     }
 
+    /// The member with this instance ID.
+    pub(in crate::group) fn static_member(&self, instance_id: &str) -> Option<&Arc<Member>> {
+        self.members.get(self.instances.get(instance_id)?)
+    }
+
+    /// The group once `successor` has the place and the target of the member `id`.
+    pub(in crate::group) fn with_successor(&self, id: &str, successor: &Member) -> Self {
+        let mut group = self.clone();
+        group.remove(id);
+        group.update(&successor.id, |member| member.clone_from(successor));
+        let target = group.targets.remove(id).unwrap_or_default();
+        group.targets.insert(Arc::clone(&successor.id), target);
+        group
+    }
+
     /// Whether it has no members.
     pub(in crate::group) fn is_empty(&self) -> bool {
         self.members.is_empty()
@@ -424,6 +441,9 @@ impl StreamsGroup {
             let holders = self.holders.get_or_insert_with(place, Holders::new);
             holders.insert((task.role, Arc::clone(id)));
         }
+        if let Some(instance_id) = &member.instance_id {
+            self.instances.insert(Arc::clone(instance_id), Arc::clone(id));
+        }
         self.at_rest.change(before.and_then(|before| before.at_rest()), member.at_rest());
         self.members.insert(Arc::clone(id), Arc::new(member));
     }
@@ -436,6 +456,11 @@ impl StreamsGroup {
     }
 
     fn release(&mut self, member: &Member) {
+        // After compaction, a successor's records can come before the tombstones of its predecessor.
+        if let Some(instance_id) = member.instance_id.as_ref().filter(|it| self.instances.get(*it) == Some(&member.id))
+        {
+            self.instances.remove(instance_id);
+        }
         for task in member.assigned.keys().chain(member.revoked.keys()) {
             let place = (Arc::clone(&task.subtopology), task.partition);
             if let Some(holders) = self.holders.get_mut(&place) {

@@ -7,14 +7,17 @@ use std::sync::Arc;
 use protocol::{
     internal_topic::InternalTopic,
     messages::streams_group_describe::{
-        Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology, TaskIds, TopicInfo,
-        Topology as DescribedTopology,
+        Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology, TaskIds, TaskOffset,
+        TopicInfo, Topology as DescribedTopology,
     },
     sorted::SortedMap,
     types::Str,
 };
 
-use super::internal_topics::{Configured, configure};
+use super::{
+    internal_topics::{Configured, configure},
+    task_offsets::{GroupTaskOffsets, Offsets, TaskOffsets},
+};
 use crate::{
     group::{
         Caller, Found, GroupCoordinator, Outcome,
@@ -35,12 +38,14 @@ impl GroupCoordinator {
     pub(in crate::group) fn streams_describe(&self, token: Token, caller: &Caller<'_>, ids: Vec<Str<'_>>) -> Outcome {
         let describe = |id: &Str<'_>| {
             let described = match self.find(&id.to_text()) {
-                Found::Later(LaterGroup::Streams(group)) => described(caller, id, group)
-                    .map(|described| {
-                        let (rebalances, error_message) = self.rebalance_history(caller, &id.to_text());
-                        DescribedGroup { error_message, rebalances, ..described }
-                    })
-                    .ok_or_else(no_room),
+                Found::Later(LaterGroup::Streams(group)) => {
+                    described(caller, id, group, self.soft.task_offsets.get(&*id.to_text()))
+                        .map(|described| {
+                            let (rebalances, error_message) = self.rebalance_history(caller, &id.to_text());
+                            DescribedGroup { error_message, rebalances, ..described }
+                        })
+                        .ok_or_else(no_room)
+                }
                 _ => Err(self.undescribed(id, "streams")),
             };
             described.unwrap_or_else(|(error_code, error_message)| DescribedGroup {
@@ -55,10 +60,15 @@ impl GroupCoordinator {
 }
 
 /// Describes a group. `None` if the description would exceed the memory limit.
-fn described(caller: &Caller<'_>, id: &Str<'_>, group: &StreamsGroup) -> Option<DescribedGroup<'static>> {
+fn described(
+    caller: &Caller<'_>,
+    id: &Str<'_>,
+    group: &StreamsGroup,
+    offsets: Option<&GroupTaskOffsets>,
+) -> Option<DescribedGroup<'static>> {
     let mut members = Vec::with_capacity(group.members().len());
     for member in group.members().values() {
-        let described = described_member(group, member);
+        let described = described_member(group, member, offsets.and_then(|all| all.get(&member.id)));
         if !(caller.room)(size(&described)) {
             return None;
         }
@@ -74,6 +84,7 @@ fn described(caller: &Caller<'_>, id: &Str<'_>, group: &StreamsGroup) -> Option<
         group_state: group.state().into(),
         group_epoch: group.epoch(),
         assignment_epoch: group.target_epoch(),
+        assignor_name: Some("sticky".into()),
         topology,
         members,
         ..DescribedGroup::default()
@@ -116,7 +127,7 @@ fn pair(key: &str, value: &str) -> KeyValue<'static> {
     KeyValue { key: sent(key), value: sent(value) }
 }
 
-fn described_member(group: &StreamsGroup, member: &Member) -> DescribedMember<'static> {
+fn described_member(group: &StreamsGroup, member: &Member, offsets: Option<&TaskOffsets>) -> DescribedMember<'static> {
     let target = group.targets().get(&member.id);
     DescribedMember {
         member_id: sent(&member.id),
@@ -129,10 +140,22 @@ fn described_member(group: &StreamsGroup, member: &Member) -> DescribedMember<'s
         process_id: sent(&member.process_id),
         user_endpoint: member.endpoint.as_ref().map(|(host, port)| Endpoint { host: sent(host), port: *port }),
         client_tags: member.tags.iter().map(|(key, value)| pair(key, value)).collect(),
+        task_offsets: offsets.map_or(Vec::new(), |offsets| task_offsets(&offsets.current)),
+        task_end_offsets: offsets.map_or(Vec::new(), |offsets| task_offsets(&offsets.end)),
         assignment: assignment(member.assigned.keys()),
         target_assignment: assignment(target.into_iter().flat_map(|target| target.iter())),
         ..DescribedMember::default()
     }
+}
+
+fn task_offsets(offsets: &Offsets) -> Vec<TaskOffset<'static>> {
+    let each = offsets.iter();
+    each.map(|((id, partition), offset)| TaskOffset {
+        subtopology_id: sent(id),
+        partition: *partition,
+        offset: *offset,
+    })
+    .collect()
 }
 
 fn assignment<'a>(tasks: impl Iterator<Item = &'a Task> + Clone) -> Assignment<'static> {
@@ -153,5 +176,7 @@ fn size(member: &DescribedMember<'_>) -> usize {
     let tasks = tasks.map(|of| size_of_val(of) + of.subtopology_id.len() + 4 * of.partitions.len());
     let texts = [&member.member_id, &member.client_id, &member.client_host, &member.process_id].map(Str::len);
     let tags = member.client_tags.iter().map(|tag| size_of_val(tag) + tag.key.len() + tag.value.len());
+    let offsets = member.task_offsets.iter().chain(&member.task_end_offsets);
+    let tasks = tasks.chain(offsets.map(|it| size_of_val(it) + it.subtopology_id.len()));
     size_of_val(member) + texts.iter().sum::<usize>() + tasks.sum::<usize>() + tags.sum::<usize>()
 }

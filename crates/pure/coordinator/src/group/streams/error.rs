@@ -26,6 +26,12 @@ pub(in crate::group) enum StreamsError {
         if .received > .known { "greater" } else { "smaller" }
     )]
     Fenced { received: i32, known: i32 },
+    /// Another member has the instance ID and has not left.
+    #[error("the instance ID is still in use by member {by}")]
+    Unreleased { by: Arc<str> },
+    /// Another member has taken over the instance ID.
+    #[error("member {by} took over the instance ID")]
+    FencedInstance { by: Arc<str> },
     /// It is unknown what the member waits for, so it has to join again.
     #[error("the member's state is unknown; it must abandon all its tasks and rejoin")]
     UnknownState,
@@ -42,6 +48,8 @@ impl StreamsError {
             Self::NoSuchGroup(_) => ErrorCode::GROUP_ID_NOT_FOUND,
             Self::UnknownMember { .. } => ErrorCode::UNKNOWN_MEMBER_ID,
             Self::Fenced { .. } | Self::UnknownState => ErrorCode::FENCED_MEMBER_EPOCH,
+            Self::Unreleased { .. } => ErrorCode::UNRELEASED_INSTANCE_ID,
+            Self::FencedInstance { .. } => ErrorCode::FENCED_INSTANCE_ID,
             Self::Full => ErrorCode::GROUP_MAX_SIZE_REACHED,
         }
     }

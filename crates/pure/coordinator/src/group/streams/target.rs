@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use protocol::types::Now;
 
-use super::{internal_topics::Configured, records};
+use super::{internal_topics::Configured, records, task_offsets::TaskOffsets};
 use crate::{
     group::{
         ClusterMetadata,
-        assignor::{Subtopology, TaskMember, Tasks, sticky_tasks},
+        assignor::{Role, Subtopology, Task, TaskMember, Tasks, sticky_tasks},
         state::streams::{Member, Pairs, StreamsGroup, Topology},
     },
     metadata_hash::{group_hash, topic_hash},
@@ -20,6 +20,9 @@ use crate::{
 /// The name of the number of standby tasks in the records.
 pub(super) const STANDBYS: &str = "num.standby.replicas";
 
+/// The name of `streams.rack.aware.assignment.tags` in the records.
+pub(super) const RACK_AWARE_TAGS: &str = "rack.aware.assignment.tags";
+
 /// Whether the last assignment is old enough for another one.
 pub(super) fn may_assign(group: &StreamsGroup, now: Now, interval_ms: i32) -> bool {
     // The clock may have been set back.
@@ -28,12 +31,13 @@ pub(super) fn may_assign(group: &StreamsGroup, now: Now, interval_ms: i32) -> bo
 }
 
 /// The new target of each member, `updated` included. There are no tasks as long as topics are missing.
-pub(super) fn assign(
+pub(super) fn assign<'a>(
     group: &StreamsGroup,
     updated: Option<&Member>,
     topology: &Topology,
     configured: &Configured,
     configs: &Pairs,
+    local: &dyn Fn(&str) -> Option<&'a TaskOffsets>,
 ) -> Vec<(Arc<str>, Arc<Tasks>)> {
     let known = group.members().values().map(|member| &**member);
     let others = known.filter(|member| updated.is_none_or(|updated| updated.id != member.id));
@@ -48,14 +52,16 @@ pub(super) fn assign(
             Subtopology { id, tasks: *tasks, is_stateful }
         })
         .collect();
-    let none = Tasks::new();
-    let known: Vec<TaskMember<'_>> = members
-        .iter()
-        .map(|member| TaskMember {
-            process: &member.process_id,
-            target: group.targets().get(&member.id).map_or(&none, |target| target),
-        })
-        .collect();
+    // State on a member's disk attracts a task, so that a restarted process gets its tasks back. It may be old, so it
+    // ranks below a standby.
+    let held = |member: &&Member| {
+        let stored = local(&member.id).into_iter().flat_map(|offsets| offsets.current.keys().cloned());
+        let stored = stored.map(|(subtopology, partition)| Task { role: Role::Warmup, subtopology, partition });
+        group.targets().get(&member.id).into_iter().flat_map(|target| target.iter().cloned()).chain(stored).collect()
+    };
+    let held: Vec<Tasks> = members.iter().map(held).collect();
+    let known: Vec<_> =
+        members.iter().zip(&held).map(|(member, target)| TaskMember { process: &member.process_id, target }).collect();
     let standbys = configs.get(STANDBYS).and_then(|count| count.parse().ok()).unwrap_or(0);
     let new = sticky_tasks(&known, &subtopologies, standbys);
     members.into_iter().zip(new).map(|(member, tasks)| (Arc::clone(&member.id), Arc::new(tasks))).collect()

@@ -12,6 +12,7 @@ use protocol::sorted::SortedSet;
 use super::*;
 
 mod random;
+mod restarts;
 
 /// Subtopology and partition.
 type Tasks = SortedSet<(String, i32)>;
@@ -419,7 +420,7 @@ fn what_cannot_be_is_refused() {
     for (request, error) in [
         (StreamsGroupHeartbeatRequest { group_id: "".into(), ..join.clone() }, invalid),
         (StreamsGroupHeartbeatRequest { member_id: " ".into(), ..join.clone() }, invalid),
-        (StreamsGroupHeartbeatRequest { instance_id: Some("a".into()), ..join.clone() }, invalid),
+        (StreamsGroupHeartbeatRequest { instance_id: Some("".into()), ..join.clone() }, invalid),
         (StreamsGroupHeartbeatRequest { rebalance_timeout_ms: -1, ..join.clone() }, invalid),
         (StreamsGroupHeartbeatRequest { standby_tasks: None, ..join.clone() }, invalid),
         (StreamsGroupHeartbeatRequest { topology: None, ..join.clone() }, invalid),

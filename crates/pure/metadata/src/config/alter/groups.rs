@@ -41,9 +41,15 @@ pub(super) fn check(broker: BrokerLayers<'_>, overrides: &Overrides) -> Result<(
             return conflict(format!("{name} must be less than or equal to {max}"));
         }
     }
-    let (standbys, max) = ("streams.num.standby.replicas", "group.streams.max.standby.replicas");
-    if value(standbys).is_some_and(|value| value > broker.int(max)) {
-        return conflict(format!("{standbys} must be less than or equal to {max}"));
+    for role in ["standby", "warmup"] {
+        let (name, max) = (format!("streams.num.{role}.replicas"), format!("group.streams.max.{role}.replicas"));
+        if value(&name).is_some_and(|value| value > broker.int(&max)) {
+            return conflict(format!("{name} must be less than or equal to {max}"));
+        }
+    }
+    let (name, min) = ("streams.task.offset.interval.ms", "group.streams.min.task.offset.interval.ms");
+    if value(name).is_some_and(|value| value < broker.int(min)) {
+        return conflict(format!("{name} must be greater than or equal to {min}"));
     }
     for kind in ["consumer", "share", "streams"] {
         let (session, heartbeat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));

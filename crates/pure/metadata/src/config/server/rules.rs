@@ -168,6 +168,14 @@ fn check_logs(layers: BrokerLayers<'_>, broken: &mut Broken) {
         layers.list("group.share.assignors").unwrap_or_default().iter().all(|name| of_shares.contains(&name.as_str())),
         rule(&["group.share.assignors"], "group.share.assignors can only contain simple: Milena does not load classes"),
     );
+    let of_streams = ["sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"];
+    broken.unless(
+        layers.list("group.streams.assignors").unwrap_or_default().iter().all(|name| of_streams.contains(&&**name)),
+        rule(
+            &["group.streams.assignors"],
+            "group.streams.assignors can only contain sticky: Milena does not load classes",
+        ),
+    );
     for name in ["offsets.topic.compression.codec", "share.coordinator.state.topic.compression.codec"] {
         broken.unless((0..=4).contains(&layers.int(name)), rule(&[name], format!("{name} must be between 0 and 4")));
     }

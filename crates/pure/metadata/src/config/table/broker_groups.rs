@@ -97,4 +97,11 @@ configs! { pub(super) static GROUPS, Kafka:
         "Minimum `streams.assignment.interval.ms` that a group can set.";
     "group.streams.max.assignment.interval.ms", Int, "15000", AtLeast(0), ReadOnly, Works,
         "Maximum `streams.assignment.interval.ms` that a group can set.";
+    "group.streams.assignors", List, "sticky", NonEmptyList, ReadOnly, Works,
+        "Task assignors available to streams groups.";
+    "group.streams.rack.aware.assignment.tags", List, "", AnyList, ReadOnly, Works,
+        "Client tags that members of a streams group should have. A member that lacks one is told so; as in Apache \
+         Kafka, the `sticky` assignor ignores tags.";
+    "group.streams.topology.description.plugin.class", Class, none, Any, ReadOnly, NoEffectYet,
+        "Java class that stores the topology descriptions of streams groups.";
 }

@@ -43,6 +43,11 @@ configs! { pub(super) static GROUP, Kafka:
     "streams.assignment.interval.ms", Int, "1000", AtLeast(0), Resource, Works,
         "Minimum interval between assignment updates for a streams group.",
         from [Synonym::same("group.streams.assignment.interval.ms")];
+    "streams.assignor.name", String, none, OneOf(&["sticky"]), Resource, Works,
+        "Task assignor of a streams group; by default, the first of `group.streams.assignors`.";
+    "streams.rack.aware.assignment.tags", List, "", AnyList, Resource, Works,
+        "Client tags that members of a streams group should have.",
+        from [Synonym::same("group.streams.rack.aware.assignment.tags")];
     "streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), Resource, Works,
         "Heartbeat interval for streams group members.",
         from [Synonym::same("group.streams.heartbeat.interval.ms")];

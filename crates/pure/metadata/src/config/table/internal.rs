@@ -37,6 +37,22 @@ configs! { pub(super) static INTERNAL, Internal:
          or deleted.";
     "group.share.initialize.retry.interval.ms", Int, "30000", AtLeast(1), ReadOnly, Works,
         "How long to wait before the initialization of a share partition is retried.";
+    "group.consumer.assignor.offload.enable", Boolean, "true", Any, ClusterWide, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "group.share.assignor.offload.enable", Boolean, "true", Any, ClusterWide, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "group.streams.assignor.offload.enable", Boolean, "true", Any, ClusterWide, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "group.streams.acceptable.recovery.lag", Long, "10000", AtLeast(0), ReadOnly, Works,
+        "Changelog lag up to which a member of a streams group counts as caught up.";
+    "group.streams.task.offset.interval.ms", Int, "60000", AtLeast(1), ReadOnly, Works,
+        "How often members of a streams group report their changelog offsets.";
+    "group.streams.min.task.offset.interval.ms", Int, "15000", AtLeast(1), ReadOnly, Works,
+        "Minimum `streams.task.offset.interval.ms` that a group can set.";
+    "group.streams.num.warmup.replicas", Int, "2", AtLeast(0), ReadOnly, NotNeeded,
+        "Maximum number of warm-up tasks. Like Apache Kafka 4.4, Milena assigns none.";
+    "group.streams.max.warmup.replicas", Int, "20", AtLeast(0), ReadOnly, Works,
+        "Maximum `streams.num.warmup.replicas` that a group can set.";
     "log.initial.task.delay.ms", Long, "30000", AtLeast(0), ReadOnly, NotNeeded,
         "Delay after startup before background log tasks begin. Milena staggers these tasks automatically.";
     "group.share.persister.class.name", String, "org.apache.kafka.server.share.persister.DefaultStatePersister",
@@ -59,4 +75,22 @@ configs! { pub(super) static INTERNAL, Internal:
 configs! { pub(super) static TOPIC, Internal:
     "internal.segment.bytes", Int, none, AtLeast(1), Resource, Works,
         "Size of a segment, without the minimum of `segment.bytes`; for tests.";
+}
+
+configs! { pub(super) static GROUP, Internal:
+    "consumer.assignor.offload.enable", Boolean, "true", Any, Resource, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "share.assignor.offload.enable", Boolean, "true", Any, Resource, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "streams.assignor.offload.enable", Boolean, "true", Any, Resource, NotNeeded,
+        "Whether a background thread computes assignments. Milena computes them on the request's thread.";
+    "streams.acceptable.recovery.lag", Long, "10000", AtLeast(0), Resource, Works,
+        "Changelog lag up to which a member of a streams group counts as caught up.",
+        from [Synonym::same("group.streams.acceptable.recovery.lag")];
+    "streams.task.offset.interval.ms", Int, "60000", AtLeast(1), Resource, Works,
+        "How often members of a streams group report their changelog offsets.",
+        from [Synonym::same("group.streams.task.offset.interval.ms")];
+    "streams.num.warmup.replicas", Int, "2", AtLeast(0), Resource, NotNeeded,
+        "Maximum number of warm-up tasks. Like Apache Kafka 4.4, Milena assigns none.",
+        from [Synonym::same("group.streams.num.warmup.replicas")];
 }
