@@ -195,8 +195,7 @@ impl<'a> Decision<'a> {
                 let reason = format!("Following topics do not have the same number of partitions: [{{{listed}}}]");
                 return Err(Problem::Partitions(reason).into());
             }
-            let largest = || own.iter().filter_map(|topic| self.partitions(&topic.name)).max();
-            let Some(partitions) = counts.into_values().next().or_else(largest) else { continue };
+            let Some(partitions) = counts.into_values().next().or_else(|| self.free_count(&own)) else { continue };
             if let Some(topic) = own.iter().find(|topic| topic.partitions != 0 && topic.partitions != partitions) {
                 return Err(Problem::Partitions(format!(
                     "Number of partitions [{}] of repartition topic [{}] doesn't match number of partitions \
@@ -208,6 +207,19 @@ impl<'a> Decision<'a> {
             self.decided.extend(own.iter().map(|topic| (&*topic.name, partitions)));
         }
         Ok(())
+    }
+
+    /// The partition count for joined repartition topics, if nothing in their join fixes it.
+    ///
+    /// Apache Kafka takes the explicit count of any other repartition topic, and would not start the application after
+    /// a rollback if ours differed. Existing topics keep theirs.
+    fn free_count(&self, joined: &[&InternalTopic]) -> Option<i32> {
+        let existing = joined.iter().filter_map(|topic| self.topics.topic_id(&topic.name));
+        let all = self.topology.subtopologies.values().flat_map(|of| &of.repartition_sources);
+        let explicit: SortedSet<i32> = all.map(|topic| topic.partitions).filter(|count| *count != 0).collect();
+        (existing.map(|id| self.topics.partition_count(id)).max())
+            .or_else(|| explicit.first().copied().filter(|_| explicit.len() == 1))
+            .or_else(|| joined.iter().filter_map(|topic| self.partitions(&topic.name)).max())
     }
 
     /// Compares the application's own topics with those that exist.

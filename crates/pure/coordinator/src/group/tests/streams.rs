@@ -446,7 +446,7 @@ fn what_cannot_be_is_refused() {
 }
 
 #[test]
-fn the_size_of_a_repartition_topic_does_not_concern_those_of_a_join() {
+fn new_joined_topics_take_the_size_of_another_repartition_topic_and_existing_ones_keep_theirs() {
     let mut bench = Bench::new();
     bench.change_topics(|topics| {
         topics.retain(|topic, _| *topic < 6);
@@ -470,10 +470,14 @@ fn the_size_of_a_repartition_topic_does_not_concern_those_of_a_join() {
     };
     let joins = Subtopology { copartition_groups: vec![joined], ..reads("1", vec![own("t6", 0), own("t7", 0)]) };
     let topology = Topology { epoch: 0, subtopologies: vec![fills, joins, reads("2", vec![own("t8", 2)])] };
-    bench.streams(StreamsGroupHeartbeatRequest { topology: Some(topology), ..Thread::new("a").join() });
-    let Some(Effect::CreateTopics { topics, .. }) = bench.effects.pop() else { panic!() };
-    let topics: Vec<_> = topics.iter().map(|topic| (&*topic.name, topic.partitions)).collect();
-    assert_eq!(topics, [("t6", 5), ("t7", 5), ("t8", 2)]);
+    let created = |bench: &mut Bench| {
+        bench.streams(StreamsGroupHeartbeatRequest { topology: Some(topology.clone()), ..Thread::new("a").join() });
+        let Some(Effect::CreateTopics { topics, .. }) = bench.effects.pop() else { panic!() };
+        Vec::from_iter(topics.iter().map(|topic| format!("{}={}", topic.name, topic.partitions)))
+    };
+    assert_eq!(created(&mut bench), ["t6=2", "t7=2", "t8=2"]);
+    bench.change_topics(|topics| _ = topics.insert(6, 5));
+    assert_eq!(created(&mut bench), ["t7=5", "t8=2"]);
 }
 
 #[test]
