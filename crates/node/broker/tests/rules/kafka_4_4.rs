@@ -6,10 +6,15 @@ use protocol::{
         api_versions::ApiVersionsRequest,
         txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
     },
+    records::{Compression, CompressionType},
     types::Uuid,
 };
 
-use crate::{groups::coordinating_with, node::TestNode};
+use crate::{
+    batches::{batch, compressed},
+    groups::coordinating_with,
+    node::TestNode,
+};
 
 #[test]
 fn a_client_that_expects_another_broker_has_to_bootstrap_again() {
@@ -43,4 +48,14 @@ fn a_transactional_commit_names_its_topics_by_id() {
     let request = TxnOffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
     let topic = node.ask(6, &request).topics.remove(0);
     assert_eq!((topic.topic_id, topic.partitions[0].error_code), (topic_id, ErrorCode::UNKNOWN_TOPIC_ID));
+}
+
+#[test]
+fn only_compressed_records_are_limited_in_size() {
+    let (node, lz4) = (TestNode::new(), Compression::of(CompressionType::Lz4));
+    node.topic("t", 1, &[("max.decompressed.message.bytes", "1000")]);
+    let (large, small) = ("x".repeat(2000), "x".repeat(900));
+    let batches = [compressed(lz4, &[&large]), compressed(lz4, &[&small, &small]), batch(&[&large])];
+    let codes = batches.map(|batch| node.produce("t", batch).error_code);
+    assert_eq!(codes, [ErrorCode::INVALID_RECORD, ErrorCode::NONE, ErrorCode::NONE]);
 }

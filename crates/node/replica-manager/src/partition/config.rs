@@ -84,6 +84,7 @@ impl PartitionConfig {
                 topic::RecordValidation::Walk => ValidationPolicy::Walk,
                 topic::RecordValidation::Full => ValidationPolicy::Full,
             },
+            compressed_record_bytes_max: topic.max_decompressed_bytes.map(|bytes| bytes as usize),
             decompressed_bytes_max: DECOMPRESSED_BYTES_MAX,
         };
         Self { topic, retention, grace_clock, rules, producer_id_expiration_ms, lag_max, remote }

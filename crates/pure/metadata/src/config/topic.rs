@@ -13,6 +13,9 @@ use super::value::Value;
 use crate::mirror::TopicMirror;
 use protocol::sorted::SortedSet;
 
+/// The default of `max.decompressed.message.bytes`, which means no limit.
+const JAVA_ARRAY_MAX: u32 = i32::MAX as u32 - 8;
+
 /// All settings of a topic that a log or a leader uses. Created again whenever a config changes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
@@ -32,6 +35,8 @@ pub struct TopicConfig {
     pub segment_index_bytes: u32,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: u32,
+    /// `max.decompressed.message.bytes`: the largest record in a compressed batch; `None` for the default.
+    pub max_decompressed_bytes: Option<u32>,
     /// `compression.type` with its level.
     pub compression: Compression,
     /// `message.timestamp.type`: who sets the timestamps of records.
@@ -202,6 +207,7 @@ impl TopicConfig {
             index_interval_bytes: read.size("index.interval.bytes"),
             segment_index_bytes: read.size("segment.index.bytes"),
             max_message_bytes: read.size("max.message.bytes"),
+            max_decompressed_bytes: Some(read.size("max.decompressed.message.bytes")).filter(|max| *max < JAVA_ARRAY_MAX),
             compression: match read.text("compression.type").as_str() {
                 "uncompressed" => Compression::Uncompressed,
                 "gzip" => Compression::Gzip(read.int("compression.gzip.level")),

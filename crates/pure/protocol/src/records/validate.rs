@@ -11,8 +11,8 @@
 //! | `Full` (as Apache Kafka) | every record | every record |
 //!
 //! Whatever the policy, the body is decompressed if the records have to be known: if the topic is compacted, so that
-//! each record needs a key; if its `compression.type` is another codec; or if the timestamps in the header are out of
-//! range or inconsistent, so that the invalid records must be found.
+//! each record needs a key; if it limits the size of records; if its `compression.type` is another codec; or if the
+//! timestamps in the header are out of range or inconsistent, so that the invalid records must be found.
 //!
 //! Most batches are accepted unchanged, without copying or allocating anything. Like Apache Kafka, this repairs some
 //! errors instead of refusing the batch: a wrong max timestamp, a LogAppendTime bit although the topic has CreateTime,
@@ -64,6 +64,8 @@ pub struct Rules {
     pub timestamp_after_max_ms: i64,
     /// How much of a batch is checked.
     pub policy: ValidationPolicy,
+    /// `max.decompressed.message.bytes`: the largest record in a compressed batch, without its length.
+    pub compressed_record_bytes_max: Option<usize>,
     /// The largest size of the decompressed records, in bytes. Apache Kafka has no such limit.
     pub decompressed_bytes_max: usize,
 }
@@ -80,6 +82,7 @@ impl Default for Rules {
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 3_600_000,
             policy: ValidationPolicy::default(),
+            compressed_record_bytes_max: None,
             decompressed_bytes_max: 104_857_600,
         }
     }
@@ -181,6 +184,9 @@ pub enum ValidateError {
     /// The records do not match the header or the format.
     #[error("{0}")]
     Record(RecordError),
+    /// A record of a compressed batch is larger than the topic allows.
+    #[error("a decompressed record has {size} bytes, and max.decompressed.message.bytes is {max}")]
+    RecordTooLarge { size: usize, max: usize },
     /// The topic does not accept some records. This lists up to [`REJECTED_RECORDS_MAX`] of them.
     #[error(fmt = fmt_rejected)]
     Rejected(Vec<RejectedRecord>),
@@ -215,6 +221,7 @@ impl ValidateError {
             | Self::Control
             | Self::Sequence(_)
             | Self::Record(_)
+            | Self::RecordTooLarge { .. }
             | Self::Rejected(_) => ErrorCode::INVALID_RECORD,
         }
     }
@@ -277,7 +284,8 @@ pub fn validate_produce<'a>(
         ValidationPolicy::Walk => source == CompressionType::None,
         ValidationPolicy::Full => true,
     };
-    if walk || rules.compacted || target.is_some() || !header_timestamps_are_fine(&batch, rules, now) {
+    let is_limited = rules.compressed_record_bytes_max.is_some() && source != CompressionType::None;
+    if walk || is_limited || rules.compacted || target.is_some() || !header_timestamps_are_fine(&batch, rules, now) {
         let body = batch.decompress(rules.decompressed_bytes_max).map_err(ValidateError::Decompress)?;
         let walked = walk_records(&batch, &body, rules, now)?;
         if !walked.consecutive {
@@ -356,8 +364,13 @@ struct Walked {
 fn walk_records(batch: &RecordBatch<'_>, body: &[u8], rules: &Rules, now: Timestamp) -> Result<Walked, ValidateError> {
     let mut walked = Walked { max_timestamp: Timestamp::NONE, max_timestamp_delta: 0, consecutive: true };
     let mut rejected = Vec::new();
+    let is_compressed = batch.attributes.compression() != Some(CompressionType::None);
+    let bytes_max = rules.compressed_record_bytes_max.filter(|_| is_compressed);
     for record in batch.records(body).with_create_time() {
         let record = record.map_err(ValidateError::Record)?;
+        if let Some(max) = bytes_max.filter(|max| record.body_size() > *max) {
+            return Err(ValidateError::RecordTooLarge { size: record.body_size(), max });
+        }
         if record.timestamp > walked.max_timestamp {
             walked.max_timestamp = record.timestamp;
             walked.max_timestamp_delta = record.index;

@@ -30,6 +30,8 @@ configs! { pub(super) static LOG, Kafka:
         "Policy plugin class that validates config changes.";
     "message.max.bytes", Int, "1048588", AtLeast(0), ClusterWide, Works,
         "Maximum record batch size, after compression. Topic-level config: `max.message.bytes`.";
+    "max.decompressed.message.bytes", Int, "2147483639", Between(1, 2_147_483_639), ClusterWide, Works,
+        "Maximum size of one record in a compressed batch, after decompression.";
     "compression.type", String, "producer", OneOf(COMPRESSION_TYPES), ClusterWide, Works,
         "Compression codec for stored batches; `producer` retains the producer's codec.";
     "compression.gzip.level", Int, "-1", GzipLevel, ClusterWide, Works,

@@ -57,6 +57,10 @@ configs! { pub(super) static TOPIC, Kafka:
     "max.message.bytes", Int, "1048588", AtLeast(0), Resource, Works,
         "Maximum record batch size, after compression.",
         from [Synonym::same("message.max.bytes")];
+    "max.decompressed.message.bytes", Int, "2147483639", Between(1, 2_147_483_639), Resource, Works,
+        "Maximum size of one record in a compressed batch, after decompression. Any other value than the default makes \
+         leaders decompress every batch. Stored records are not affected.",
+        from [Synonym::same("max.decompressed.message.bytes")];
     "message.timestamp.after.max.ms", Long, "3600000", AtLeast(0), Resource, Works,
         "How far a producer's timestamp may be ahead of the broker's clock. Not used with LogAppendTime.",
         from [Synonym::same("log.message.timestamp.after.max.ms")];
