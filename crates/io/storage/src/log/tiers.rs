@@ -340,6 +340,17 @@ impl Log {
         Ok(SegmentInfo { offsets: segment.base..next, size: segment.size, newest: self.newest_in(segment)? })
     }
 
+    /// The first closed segment without a copy, and the size of the log after it.
+    ///
+    /// # Errors
+    /// The segment cannot be read.
+    pub fn upload_lag(&self) -> Result<Option<(SegmentInfo, u64)>, ReadError> {
+        self.check_open().map_err(ReadError::Offline)?;
+        let at = self.first_uncopied();
+        let Some(newer) = self.segments.get(at + 1..).filter(|newer| !newer.is_empty()) else { return Ok(None) };
+        Ok(Some((self.check_disk_result(self.info(at))?, newer.iter().map(|segment| segment.size).sum())))
+    }
+
     /// The position of the first segment without a copy.
     fn first_uncopied(&self) -> usize {
         let from = self.copied.max(self.start);

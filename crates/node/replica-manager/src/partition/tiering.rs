@@ -202,7 +202,13 @@ impl Partition {
 
     /// The next segment to copy. `None` if there is none, or if the log cannot be read.
     pub fn next_to_copy(&self, now: Timestamp) -> Option<SealedSegment> {
-        let mut inner = self.lock_log();
+        let (config, mut inner) = (self.config(), self.lock_log());
+        if config.topic.copy_lag_ms != 0
+            && let Some((segment, newer_bytes)) = inner.log.upload_lag().ok()?
+            && !config.topic.is_upload_due(now.0.saturating_sub(segment.newest.0), newer_bytes)
+        {
+            return None;
+        }
         let high_watermark = inner.role.high_watermark();
         let until = inner.log.last_stable_offset(high_watermark);
         inner.log.next_to_copy(until, now).ok().flatten()

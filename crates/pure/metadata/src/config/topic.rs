@@ -83,6 +83,10 @@ pub struct TopicConfig {
     pub local_retention_ms: i64,
     /// `local.retention.bytes`, -2 for as many as `retention_bytes`.
     pub local_retention_bytes: i64,
+    /// `remote.copy.lag.ms`, -1 for the local retention.
+    pub copy_lag_ms: i64,
+    /// `remote.copy.lag.bytes`, -1 for the local retention.
+    pub copy_lag_bytes: i64,
     /// `milena.durability`.
     pub durability: Durability,
     /// `milena.mirror`.
@@ -193,6 +197,18 @@ impl TopicConfig {
         (of(self.local_retention_ms, ms), of(self.local_retention_bytes, bytes))
     }
 
+    /// Whether a closed segment is due for its upload, given its age and the size of the log after it.
+    #[must_use]
+    pub fn is_upload_due(&self, age_ms: i64, newer_bytes: u64) -> bool {
+        // Local retention cannot delete a segment before its upload, so it also limits the lag.
+        let reaches = |value: i64, limits: [i64; 2]| limits.iter().any(|limit| (0..=value).contains(limit));
+        let (local_ms, local_bytes) = self.local_retention();
+        // A record from the future would otherwise hold back all later segments.
+        age_ms < 0
+            || reaches(age_ms, [self.copy_lag_ms, local_ms])
+            || reaches(newer_bytes.try_into().unwrap_or(i64::MAX), [self.copy_lag_bytes, local_bytes])
+    }
+
     /// The settings of a topic with these overrides, on a broker with these layers.
     pub fn new(broker: BrokerLayers<'_>, overrides: &Overrides) -> Self {
         let read = Reader { broker, overrides };
@@ -207,7 +223,8 @@ impl TopicConfig {
             index_interval_bytes: read.size("index.interval.bytes"),
             segment_index_bytes: read.size("segment.index.bytes"),
             max_message_bytes: read.size("max.message.bytes"),
-            max_decompressed_bytes: Some(read.size("max.decompressed.message.bytes")).filter(|max| *max < JAVA_ARRAY_MAX),
+            max_decompressed_bytes: Some(read.size("max.decompressed.message.bytes"))
+                .filter(|max| *max < JAVA_ARRAY_MAX),
             compression: match read.text("compression.type").as_str() {
                 "uncompressed" => Compression::Uncompressed,
                 "gzip" => Compression::Gzip(read.int("compression.gzip.level")),
@@ -239,6 +256,8 @@ impl TopicConfig {
             delete_on_disable: read.boolean("remote.log.delete.on.disable"),
             local_retention_ms: read.long("local.retention.ms"),
             local_retention_bytes: read.long("local.retention.bytes"),
+            copy_lag_ms: read.long("remote.copy.lag.ms"),
+            copy_lag_bytes: read.long("remote.copy.lag.bytes"),
             throttled_leaders: ThrottledReplicas::of(&read.list("leader.replication.throttled.replicas")),
             throttled_followers: ThrottledReplicas::of(&read.list("follower.replication.throttled.replicas")),
             durability: match read.text("milena.durability").as_str() {

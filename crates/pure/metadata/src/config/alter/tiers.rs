@@ -13,6 +13,7 @@ pub(super) fn check(before: &Overrides, after: &Overrides, standing: Standing<'_
     if !before.keys().chain(after.keys()).any(is_concerned) {
         return Ok(());
     }
+    let own_configs = after;
     let (before, after) = (TopicConfig::new(standing.broker, before), TopicConfig::new(standing.broker, after));
     if !after.remote_storage {
         if before.remote_storage && !after.delete_on_disable {
@@ -51,6 +52,16 @@ pub(super) fn check(before: &Overrides, after: &Overrides, standing: Standing<'_
                 _ => format!("not be more than {name} property value: {total}"),
             };
             return refuse(&format!("Invalid value {local} for configuration local.{name}: Value must {reason}"));
+        }
+    }
+    let (local_ms, local_bytes) = after.local_retention();
+    for (unit, lag, local) in [("ms", after.copy_lag_ms, local_ms), ("bytes", after.copy_lag_bytes, local_bytes)] {
+        // Uploads cap an inherited lag at the local retention.
+        if (0..lag).contains(&local) && own_configs.contains_key(&format!("remote.copy.lag.{unit}")) {
+            return refuse(&format!(
+                "Invalid value {lag} for configuration remote.copy.lag.{unit}: Value must not exceed \
+                 local.retention.{unit} (effective value: {local})"
+            ));
         }
     }
     Ok(())

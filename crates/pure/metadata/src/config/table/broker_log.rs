@@ -95,6 +95,10 @@ configs! { pub(super) static LOG, Kafka:
         "How long a tiered topic retains segments on local disk; -2 uses `log.retention.ms`.";
     "log.local.retention.bytes", Long, "-2", AtLeast(-2), ClusterWide, Works,
         "Bytes per partition that a tiered topic retains on local disk; -2 uses `log.retention.bytes`.";
+    "log.remote.copy.lag.ms", Long, "0", AtLeast(-1), ClusterWide, Works,
+        "Age at which a closed segment of a tiered topic is uploaded; -1 uses `log.local.retention.ms`.";
+    "log.remote.copy.lag.bytes", Long, "-1", AtLeast(-1), ClusterWide, Works,
+        "Newer bytes after which a closed segment of a tiered topic is uploaded; -1 uses `log.local.retention.bytes`.";
     "log.cleaner.enable", Boolean, "true", Any, ReadOnly, Works,
         "Whether log compaction is enabled.";
     "log.cleaner.threads", Int, "1", AtLeast(0), ClusterWide, Works,

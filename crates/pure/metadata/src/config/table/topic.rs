@@ -83,6 +83,14 @@ configs! { pub(super) static TOPIC, Kafka:
     "preallocate", Boolean, "false", Any, Resource, Works,
         "Whether new segment files are preallocated at their full size.",
         from [Synonym::same("log.preallocate")];
+    "remote.copy.lag.bytes", Long, "-1", AtLeast(-1), Resource, Works,
+        "A closed segment is uploaded once this many bytes follow it, or after `remote.copy.lag.ms`; -1 uses \
+         `local.retention.bytes`.",
+        from [Synonym::same("log.remote.copy.lag.bytes")];
+    "remote.copy.lag.ms", Long, "0", AtLeast(-1), Resource, Works,
+        "A closed segment is uploaded once its newest record is this old, or after `remote.copy.lag.bytes`; -1 uses \
+         `local.retention.ms`.",
+        from [Synonym::same("log.remote.copy.lag.ms")];
     "remote.log.copy.disable", Boolean, "false", Any, Resource, Works,
         "Whether a tiered topic stops uploading segments.";
     "remote.log.delete.on.disable", Boolean, "false", Any, Resource, Works,

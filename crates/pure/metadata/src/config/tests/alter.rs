@@ -202,3 +202,20 @@ fn a_topic_is_not_created_with_configs_that_are_none() {
     let error = check_new_topic(&of(&[("remote.storage.enable", "true")]), without_store).expect_err("no store");
     assert!(error.code() == 40 && error.to_string().contains("milena.remote.storage"), "{error}");
 }
+
+#[test]
+fn an_upload_waits_for_the_copy_lag_but_no_longer_than_local_retention() {
+    let is_due = |configs: &[(&str, &str)], age_ms, newer_bytes| {
+        let file = Overrides::new();
+        crate::config::TopicConfig::new(BrokerLayers::of_file(&file), &of(configs)).is_upload_due(age_ms, newer_bytes)
+    };
+    assert!(is_due(&[], 0, 0));
+    let lags = [("remote.copy.lag.ms", "100"), ("remote.copy.lag.bytes", "50")];
+    assert_eq!(
+        [(99, 49), (100, 0), (0, 50), (-1, 0)].map(|(ms, bytes)| is_due(&lags, ms, bytes)),
+        [false, true, true, true]
+    );
+    let local = [("remote.storage.enable", "true"), ("remote.copy.lag.ms", "-1"), ("local.retention.ms", "70")];
+    assert_eq!([69, 70].map(|ms| is_due(&local, ms, u64::MAX)), [false, true]);
+    assert_eq!(topic(&local, &[("remote.copy.lag.ms", SET, Some("71"))]), Err(40));
+}
