@@ -82,9 +82,12 @@ impl Validation {
             expiry_ms: None,
             ignores_use: false,
         };
+        let audiences = list(settings.get(AUDIENCE), ',');
+        let allows_any =
+            audiences.is_empty() && settings.flag("sasl.oauthbearer.allow.unverified.audience")? == Some(true);
         let rules = Rules {
             issuer: settings.text(ISSUER).map(|issuer| set(issuer, ISSUER)),
-            audiences: Some(set(list(settings.get(AUDIENCE), ','), AUDIENCE)),
+            audiences: (!allows_any).then(|| set(audiences, AUDIENCE)),
             needs_issue_time: true,
             needs_type: false,
             scopes: set(<_>::default(), ""),

@@ -289,12 +289,25 @@ impl ServerConfig {
                          sasl.oauthbearer.jwks.endpoint.url"
                     ),
                 )),
-                Ok(Validator::Tokens(validation))
-                    if validation.rules.issuer.is_none() && validation.rules.needs_issue_time =>
-                {
-                    let text =
-                        format!("listener {listener} accepts tokens from any issuer that uses the same signing keys");
-                    notices.push(warning("sasl.oauthbearer.expected.issuer".to_owned(), text + "; set this config"));
+                Ok(Validator::Tokens(validation)) if validation.rules.needs_issue_time => {
+                    let layers = BrokerLayers::of_file(&self.file);
+                    let any_issuer = "tokens from any issuer that uses the same signing keys";
+                    let lacks_audience = validation.rules.audiences.as_ref().is_some_and(|it| it.value.is_empty());
+                    for (claim, is_unset, accepted) in [
+                        ("issuer", validation.rules.issuer.is_none(), any_issuer),
+                        ("audience", lacks_audience, "only tokens without an audience"),
+                    ] {
+                        let flag = format!("sasl.oauthbearer.allow.unverified.{claim}");
+                        let own = [Some("OAUTHBEARER"), None].map(|of| layers.listener_text(listener, of, &flag));
+                        let is_allowed = own.into_iter().flatten().chain(layers.text(&flag)).next();
+                        if is_unset && !is_allowed.is_some_and(|text| text.trim().eq_ignore_ascii_case("true")) {
+                            let text = format!(
+                                "listener {listener} accepts {accepted}; set this config. Without it or {flag}=true, \
+                                 Apache Kafka 4.4 does not start"
+                            );
+                            notices.push(warning(format!("sasl.oauthbearer.expected.{claim}"), text));
+                        }
+                    }
                 }
                 Ok(_) => {}
                 Err(error) => errors.push(error.0),

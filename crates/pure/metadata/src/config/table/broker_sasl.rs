@@ -80,6 +80,10 @@ configs! { pub(super) static SASL, Kafka:
         "Accepted token audiences.";
     "sasl.oauthbearer.expected.issuer", String, none, Any, ReadOnly, Works,
         "Issuer that a token must come from.";
+    "sasl.oauthbearer.allow.unverified.audience", Boolean, "false", Any, ReadOnly, Works,
+        "Whether tokens for any audience are accepted while `sasl.oauthbearer.expected.audience` is unset.";
+    "sasl.oauthbearer.allow.unverified.issuer", Boolean, "false", Any, ReadOnly, Works,
+        "Confirms that tokens from any issuer are accepted while `sasl.oauthbearer.expected.issuer` is unset.";
     "sasl.oauthbearer.jwks.endpoint.refresh.ms", Long, "3600000", Any, ReadOnly, Works,
         "How often the identity provider's signing keys (JWKS) are refreshed.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", Long, "10000", Any, ReadOnly, Works,
