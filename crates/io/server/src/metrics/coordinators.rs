@@ -48,12 +48,14 @@ fn write_groups(node: &Node, out: &mut Writer) {
         gauge(&name, &format!("Classic groups in state {state}"), count("classic", Some(state)));
     }
     let of = "kafka_server_groupcoordinatormetrics";
+    out.gauge(&format!("{of}_offset_count"), "Committed offsets", offsets);
     let name = format!("{of}_group_count");
     let mut family = out.gauges(&name, "Groups");
     for kind in ["classic", "consumer", "share", "streams"] {
         family.series(&[("protocol", &kind)], count(kind, None));
     }
-    let states: [(&str, &[&str]); 3] = [
+    let states: [(&str, &[&str]); 4] = [
+        ("classic", &["PreparingRebalance", "CompletingRebalance", "Stable", "Empty", "Dead"]),
         ("consumer", &["Empty", "Assigning", "Reconciling", "Stable", "Dead"]),
         ("share", &["Empty", "Stable", "Dead"]),
         ("streams", &["Empty", "NotReady", "Assigning", "Reconciling", "Stable", "Dead"]),

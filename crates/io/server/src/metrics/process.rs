@@ -34,6 +34,15 @@ pub(super) fn write(out: &mut Writer) {
         ("process_max_fds", "Open file limit", files_max),
         ("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process read from disk", read),
         ("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process wrote to disk", written),
+        ("kafka_server_kafkaserver_linux_disk_rchar", "Bytes of all reads, including cached ones", disk("rchar: ")),
+        ("kafka_server_kafkaserver_linux_disk_wchar", "Bytes of all writes, including cached ones", disk("wchar: ")),
+        ("kafka_server_kafkaserver_linux_disk_syscr", "Read system calls", disk("syscr: ")),
+        ("kafka_server_kafkaserver_linux_disk_syscw", "Write system calls", disk("syscw: ")),
+        (
+            "kafka_server_kafkaserver_linux_disk_cancelled_write_bytes",
+            "Bytes that were deleted before they reached the disk",
+            disk("cancelled_write_bytes: "),
+        ),
     ] {
         let mut family = out.gauges(name, help);
         if let Some(value) = value {
