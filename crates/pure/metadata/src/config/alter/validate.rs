@@ -197,7 +197,8 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
     // Listeners cannot be changed while the node runs, even if they have an effect at startup.
     if of_a_listener || def.mode == Mode::PerBroker && name != CORDONED {
         let same = !of_a_listener && standing.broker.value(def.name) == Some(value);
-        return if same { Ok(()) } else { Err(AlterError::NotSupportedYet { name: owned(), default: def.default }) };
+        let reason = "Milena reads this config only at startup; change the node's file and restart it";
+        return if same { Ok(()) } else { Err(refused(name, reason)) };
     }
     supported(def, name, text)
 }
