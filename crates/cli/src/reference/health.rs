@@ -82,7 +82,9 @@ fn anchor(kind: Kind) -> &'static str {
             "consumer-lag"
         }
         Kind::TransactionOpen => "stuck-transactions",
-        Kind::DeliveryLimitReached | Kind::RecordsMissed | Kind::OffsetsBeyondEnd => "missing-or-duplicate-records",
+        Kind::DeliveryLimitReached | Kind::DeadLetterTopicUnusable | Kind::RecordsMissed | Kind::OffsetsBeyondEnd => {
+            "missing-or-duplicate-records"
+        }
         Kind::BrokerUnused | Kind::ReplicasInOneRack => "uneven-load",
         Kind::TooFewRacks | Kind::RackLossStopsWrites => "too-few-racks",
         Kind::AclsIgnored => "ignored-acls",

@@ -39,7 +39,7 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::RecordsMissed
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
-        Kind::ConfigOverridden | Kind::ConfigUnsupported => "remedies/configs.rs",
+        Kind::ConfigOverridden | Kind::ConfigUnsupported | Kind::DeadLetterTopicUnusable => "remedies/configs.rs",
         Kind::ConnectionsFail => "remedies/findings.rs",
         Kind::RecordsDamaged => "remedies/repairs.rs",
         Kind::GroupsWithoutMembers | Kind::DeliveryLimitReached => "remedies/group_progress.rs",

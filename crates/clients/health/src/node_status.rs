@@ -4,8 +4,8 @@ use client::Admin;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::{
-        CertificateStatus, DirectoryFault, FailedOperation, KeyStoreCheck, LogCheck, LogFault, NodeStatus, PeerFailure,
-        RemoteStorageFailure, Sections, StalledFollower, StatusReport, StorageStatus,
+        CertificateStatus, DeadLetterFault, DirectoryFault, FailedOperation, KeyStoreCheck, LogCheck, LogFault,
+        NodeStatus, PeerFailure, RemoteStorageFailure, Sections, StalledFollower, StatusReport, StorageStatus,
     },
     types::{BrokerId, Timestamp, TopicPartition},
 };
@@ -67,6 +67,12 @@ impl NodeStatuses {
     pub fn without_acl_ranges(&self, nodes: impl Iterator<Item = BrokerId>) -> Vec<BrokerId> {
         let unconfirmed = nodes.filter(|id| self.get(*id).is_none_or(|status| status.acl_ranges.is_none()));
         unconfirmed.collect::<SortedSet<_>>().iter().copied().collect()
+    }
+
+    /// Why a share group cannot write to its dead-letter topic, if a broker reports that.
+    #[must_use]
+    pub fn dead_letter_fault(&self, group: &str) -> Option<&DeadLetterFault> {
+        self.each(|status| status.dead_letter_faults.as_ref()).map(|(_, fault)| fault).find(|it| it.group == group)
     }
 
     /// All certificates, in the order in which they expire.

@@ -13,8 +13,8 @@ pub mod acls;
 pub mod certificates;
 pub mod clients;
 pub mod configs;
-pub mod support;
 pub mod connections;
+mod dead_letters;
 pub(crate) mod disk_space;
 pub mod disks;
 pub mod impairments;
@@ -29,6 +29,7 @@ mod racks;
 pub mod remote_storage;
 pub mod replication;
 pub(crate) mod root_cause;
+pub mod support;
 
 pub use kind::{Kind, Severity};
 pub use mirrors::can_fix;
@@ -54,6 +55,7 @@ pub enum Detail {
     Certificate(certificates::CertificateProblem),
     Client(clients::ClientProblem),
     Config(configs::OverriddenConfigs),
+    DeadLetters(Vec<protocol::status::DeadLetterFault>),
     Support(support::SupportProblem),
     Connection(connections::ConnectionProblem),
     Disk(disks::DiskProblem),
@@ -76,6 +78,7 @@ pub enum Remedy {
     Certificate(certificates::CertificateRemedy),
     Client(clients::ClientRemedy),
     Config(configs::SetDefaults),
+    DeadLetters(protocol::status::DeadLetterFault),
     Support(support::SupportRemedy),
     Connection(connections::ConnectionRemedy),
     Disk(disks::DiskRemedy),
@@ -112,6 +115,7 @@ impl Problem {
             Detail::Certificate(problem) => problem.kind(),
             Detail::Client(problem) => problem.kind(),
             Detail::Config(_) => Kind::ConfigOverridden,
+            Detail::DeadLetters(_) => Kind::DeadLetterTopicUnusable,
             Detail::Support(_) => Kind::ConfigUnsupported,
             Detail::Connection(_) => Kind::ConnectionsFail,
             Detail::Disk(_) => Kind::DiskFailed,
@@ -164,6 +168,7 @@ pub(crate) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(racks::problems(snapshot));
     all.extend(racks::fatal_losses(snapshot));
     all.extend(configs::overridden(snapshot));
+    all.extend(dead_letters::problem(snapshot));
     all.extend(support::problems(snapshot));
     all.extend(layout::imbalances(snapshot));
     debug_assert!(all.iter().all(|it| it.kind().severities().contains(&it.severity)), "undocumented severity: {all:?}");

@@ -20,8 +20,8 @@ mod can_stop;
 mod certificates;
 mod clients;
 mod configs;
-mod support;
 mod connections;
+mod dead_letters;
 mod disk_space;
 mod disks;
 mod impairments;
@@ -36,6 +36,7 @@ mod repairs;
 mod replication;
 pub(crate) mod root_cause;
 pub(crate) mod states;
+mod support;
 
 /// A problem, for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +56,7 @@ impl Problem {
             Detail::Certificate(problem) => certificates::describe(problem),
             Detail::Client(problem) => clients::describe(problem),
             Detail::Config(problem) => configs::describe(problem),
+            Detail::DeadLetters(faults) => dead_letters::describe(faults),
             Detail::Support(problem) => support::describe(problem),
             Detail::Connection(problem) => connections::describe(problem),
             Detail::Disk(problem) => disks::describe(problem),
@@ -83,6 +85,7 @@ fn advise(remedy: &Remedy) -> Sentence {
         Remedy::Certificate(remedy) => certificates::advise(remedy),
         Remedy::Client(remedy) => clients::advise(remedy),
         Remedy::Config(remedy) => configs::advise(remedy),
+        Remedy::DeadLetters(fault) => dead_letters::advise(fault),
         Remedy::Support(remedy) => support::advise(*remedy),
         Remedy::Connection(remedy) => connections::advise(*remedy),
         Remedy::Disk(remedy) => disks::advise(remedy),

@@ -147,6 +147,12 @@ pub const LIST: &[Work] = &[
     Work::single("hanging", |_| Box::new(Plain(search)), |node, _| &node.coordinators.hanging_transactions.notify),
     // Runs share groups' lock timers, reads and writes their stored state, and handles the coordinators' effects.
     Work::single("shares", |_| Box::new(Plain(shares)), |node, _| &node.coordinators.share_partitions.notify),
+    // Copies the records that share groups give up to their dead-letter topics.
+    Work::single(
+        "dead-letters",
+        |_| Box::new(Plain(dead_letters)),
+        |node, _| &node.coordinators.share_partitions.dead_letters.notify,
+    ),
     // Checks the free space of a log directory, applies retention and `flush.ms`, and writes checkpoints.
     Work {
         name: "log-dir",
@@ -334,13 +340,21 @@ fn tick(node: &Node, now: Now) -> Step {
     node.tick_coordinators(now).map_or(Step::Idle, Step::SleepUntil)
 }
 
-fn shares(node: &Node, now: Now) -> Step {
-    let reach = PersisterContext {
+fn persister_context(node: &Node) -> PersisterContext<'_> {
+    PersisterContext {
         here: &node.coordinators.share_state,
         outbox: &node.outbox,
         new_topics: &node.controller_clients.auto_topic_creation,
-    };
-    node.coordinators.share_partitions.step(reach, now).map_or(Step::Idle, Step::SleepUntil)
+    }
+}
+
+fn shares(node: &Node, now: Now) -> Step {
+    node.coordinators.share_partitions.step(persister_context(node), now).map_or(Step::Idle, Step::SleepUntil)
+}
+
+fn dead_letters(node: &Node, now: Now) -> Step {
+    let shares = &node.coordinators.share_partitions;
+    shares.write_dead_letters(persister_context(node), now).map_or(Step::Idle, Step::SleepUntil)
 }
 
 impl Worker for RemoteScrubber {

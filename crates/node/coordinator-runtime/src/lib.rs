@@ -44,8 +44,8 @@ pub use group_coordinator::{GroupClient, GroupCoordinatorService};
 pub use hanging_transactions::HangingTransactions;
 pub use runtime::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers};
 pub use share_partitions::{
-    AcknowledgeResult, SharePartitionManager, config::ShareGroupConfig, persister::PersisterContext,
-    share_partition::AcquireResult,
+    AcknowledgeResult, SharePartitionManager, config::ShareGroupConfig, dead_letters::DeadLetterCounts,
+    persister::PersisterContext, share_partition::AcquireResult,
 };
 pub use transaction_coordinator::TransactionCoordinatorService;
 pub use transaction_verification::{

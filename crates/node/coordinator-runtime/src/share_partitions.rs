@@ -9,6 +9,7 @@
 //! - [`share_partition`]: a partition that this node leads, as one share group reads it.
 //! - [`persister`]: sends requests to share coordinators, on this node or another, and repeats them until there is a
 //!   response.
+//! - [`dead_letters`]: writes the records that a group gives up to its dead-letter topic.
 //! - [`config`]: the configs of a share group.
 //! - [`tasks`]: the worker for all of this, and the effects of group coordinators.
 //!
@@ -38,6 +39,7 @@ use server_common::{MetadataCache, Notify, PendingResult};
 
 mod alarms;
 pub(crate) mod config;
+pub(crate) mod dead_letters;
 pub(crate) mod dropped;
 pub(crate) mod persister;
 pub(crate) mod share_partition;
@@ -45,6 +47,7 @@ pub(crate) mod tasks;
 
 use alarms::Alarms;
 use config::ShareGroupConfig;
+use dead_letters::DeadLetters;
 use dropped::DroppedRecords;
 use persister::{Recipient, StateRequest};
 use share_partition::LeaderSharePartition;
@@ -68,8 +71,9 @@ pub struct SharePartitionManager {
     errands: Mutex<Vec<StateRequest>>,
     tasks: Mutex<Vec<Task>>,
     swept: Mutex<Monotonic>,
-    /// Records that reached the delivery limit.
+    /// Records that were given up without a dead letter.
     pub dropped: DroppedRecords,
+    pub dead_letters: DeadLetters,
     /// Wakes the worker that calls `step`.
     pub notify: Arc<Notify>,
     /// Whether the state is stored. Kafka's tests switch that off.
@@ -101,6 +105,7 @@ impl SharePartitionManager {
             tasks: Mutex::default(),
             swept: Mutex::default(),
             dropped: DroppedRecords::default(),
+            dead_letters: DeadLetters::default(),
             notify,
             is_stored,
         }
@@ -194,10 +199,13 @@ impl SharePartitionManager {
         ended.iter().for_each(|(member, partitions)| self.release(member, partitions, now));
     }
 
-    /// Stores what has changed, and sets an alarm for the next record lock that expires.
+    /// Stores what has changed, writes dead letters, and sets an alarm for the next record lock that expires.
     pub fn go_on(&self, led: &Arc<LeaderSharePartition>, now: Now) {
         if let Some(body) = led.next_write() {
             self.send(led.key.clone(), body, Recipient::Writing(Arc::clone(led)), now);
+        }
+        if led.needs_dead_letter_writer() {
+            self.dead_letters.start(Arc::clone(led), now.mono);
         }
         if let Some(at) = led.next_alarm() {
             let is_first = self.alarms.lock().set(at, Arc::downgrade(led));
@@ -239,9 +247,7 @@ impl SharePartitionManager {
         self.dropped.log_limit.tick(now.mono);
         let all = self.led.lock().values().cloned().collect::<Vec<_>>();
         for led in all {
-            let is_led =
-                led.partition.check_leader(LeaderEpoch::NONE).is_ok() && led.partition.leader_epoch() == led.epoch;
-            if !is_led || !led.is_busy() && !self.sessions.lock().has_group(&led.key.group) {
+            if !led.is_led() || !led.is_busy() && !self.sessions.lock().has_group(&led.key.group) {
                 self.forget(&led, ErrorCode::NOT_LEADER_OR_FOLLOWER);
             }
         }

@@ -85,6 +85,8 @@ pub enum Purpose {
     Markers,
     /// The leader of a share partition reads and stores its state.
     ShareState,
+    /// The leader of a share partition writes to a dead-letter topic.
+    DeadLetters,
     /// A group coordinator asks how far share groups have read.
     ShareOffsets,
     /// The search for transactions that no coordinator will end.

@@ -18,6 +18,7 @@ pub mod authorizer;
 pub mod balance;
 pub mod config;
 pub mod controller;
+pub mod dead_letters;
 pub mod gate;
 pub mod image;
 pub mod impairment;

@@ -16,6 +16,8 @@
 //!   refuses, nothing has changed.
 //! - When a lock [expires](SharePartition::expire), the record is free at once, and is stored as such afterwards. After
 //!   the last allowed delivery, the record is given up instead.
+//! - If the group has a dead-letter queue, a record that is rejected or given up is *archiving* until its
+//!   [dead letter](SharePartition::dead_letters) is committed.
 //! - The start moves only past finished records, so nothing unfinished is ever skipped.
 //!
 //! Changes are collected during a write, and the next write stores them together. So there is only one write at a time,
@@ -40,8 +42,10 @@ use protocol::{
 pub use protocol::messages::write_share_group_state::StateBatch;
 
 mod acquire;
+mod dead_letters;
 
 pub use acquire::{Acquired, LogBatch, Wanted};
+pub use dead_letters::{Cause, DeadLetter};
 
 /// The delivery states as they are stored.
 pub mod delivery {
@@ -49,7 +53,7 @@ pub mod delivery {
     pub const AVAILABLE: i8 = 0;
     /// Accepted.
     pub const ACKNOWLEDGED: i8 = 2;
-    /// Given up, and on its way to a dead letter queue (Kafka 4.4).
+    /// Given up, and on its way to a dead-letter queue.
     pub const ARCHIVING: i8 = 3;
     /// Given up.
     pub const ARCHIVED: i8 = 4;
@@ -66,6 +70,8 @@ pub struct Limits {
     pub lock_ms: u64,
     /// `share.renew.acknowledge.enable`
     pub may_renew: bool,
+    /// Whether the group has a dead-letter queue.
+    pub has_dead_letters: bool,
 }
 
 /// A member's acknowledgement of records that it has acquired.
@@ -88,6 +94,7 @@ impl Acknowledgement {
 
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 
 /// Why a request's acknowledgements are refused. None of them takes effect then.
@@ -143,20 +150,23 @@ pub struct Write {
     pub dropped: Dropped,
 }
 
-/// Counts records that are archived because their last allowed delivery failed. Rejected records do not count.
+/// Counts records that are archived without a dead letter, because their last allowed delivery failed or the
+/// dead-letter topic is unusable. In a group without such a topic, rejected records do not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Dropped {
     /// Those that their consumer released.
     pub released: i64,
     /// Those whose lock expired.
     pub expired: i64,
+    /// Those whose dead letter could not be written.
+    pub unwritten: i64,
 }
 
 impl Dropped {
-    /// Both kinds together.
+    /// All kinds together.
     #[must_use]
     pub const fn total(self) -> i64 {
-        self.released + self.expired
+        self.released + self.expired + self.unwritten
     }
 }
 
@@ -165,7 +175,28 @@ impl Dropped {
 enum Next {
     Available,
     Acknowledged,
+    Archiving(Cause),
     Archived,
+}
+
+impl Next {
+    /// What becomes of a record whose delivery has failed.
+    const fn after_failure(deliveries: i16, limits: &Limits) -> Self {
+        match deliveries < limits.deliveries {
+            true => Self::Available,
+            false if limits.has_dead_letters => Self::Archiving(Cause::DeliveryLimit),
+            false => Self::Archived,
+        }
+    }
+
+    const fn state(self, write: WriteNumber) -> State {
+        match self {
+            Self::Available => State::Available,
+            Self::Acknowledged => State::Acknowledged,
+            Self::Archiving(cause) => State::Archiving(Some((write, cause))),
+            Self::Archived => State::Archived,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -178,10 +209,16 @@ enum State {
         next: Option<(WriteNumber, Next)>,
     },
     Acknowledged,
+    /// With the write that stores this state, and the cause, unless an earlier leader has stored it.
+    Archiving(Option<(WriteNumber, Cause)>),
     Archived,
 }
 
 impl State {
+    const fn needs_dead_letter(&self) -> bool {
+        matches!(self, Self::Archiving(_) | Self::Acquired { next: Some((_, Next::Archiving(_))), .. })
+    }
+
     const fn is_finished(&self) -> bool {
         matches!(self, Self::Acknowledged | Self::Archived)
     }
@@ -205,6 +242,8 @@ pub struct SharePartition {
     state_epoch: i32,
     start: i64,
     end: i64,
+    /// Records before this offset are deleted. Pending dead letters can keep `start` below it.
+    log_start: i64,
     /// The runs by first offset. They cover `start..end` without gaps.
     runs: SortedMap<i64, Run>,
     /// No lock expires before this time.
@@ -226,6 +265,7 @@ impl SharePartition {
             state_epoch,
             start: start.0,
             end: start.0,
+            log_start: 0,
             runs: SortedMap::new(),
             next_lock: None,
             gathering: WriteNumber(0),
@@ -242,7 +282,8 @@ impl SharePartition {
             loaded.put(loaded.end..first, 0, State::Available);
             let state = match batch.delivery_state {
                 delivery::ACKNOWLEDGED => State::Acknowledged,
-                delivery::ARCHIVING | delivery::ARCHIVED => State::Archived,
+                delivery::ARCHIVING => State::Archiving(None),
+                delivery::ARCHIVED => State::Archived,
                 _ => State::Available,
             };
             loaded.put(first..end, batch.delivery_count, state);
@@ -308,15 +349,14 @@ impl SharePartition {
         self.runs.range_mut(range.start..range.end.max(range.start))
     }
 
-    /// Call this when the log has a new start. Earlier records are gone.
+    /// Call this when the log has a new start. Earlier records are gone, but still get their dead letters.
     pub fn log_starts_at(&mut self, log_start: Offset) {
         if log_start.0 <= self.start {
             return;
         }
-        self.split(log_start.0);
-        self.runs = self.runs.split_off(&log_start.0);
-        self.start = log_start.0;
-        self.end = self.end.max(self.start);
+        self.log_start = log_start.0;
+        self.put(self.end..log_start.0, 0, State::Archived);
+        self.archive(self.start..log_start.0, |state| !state.needs_dead_letter());
         self.advance();
     }
 
@@ -374,7 +414,8 @@ impl SharePartition {
     }
 
     fn check(&self, member: &str, said: &Acknowledgement, limits: &Limits) -> Result<(), AcknowledgeError> {
-        if said.last.0 < self.start {
+        let start = self.start.max(self.log_start);
+        if said.last.0 < start {
             return Ok(());
         }
         if said.last.0 >= self.end {
@@ -387,7 +428,7 @@ impl SharePartition {
         if said.types.contains(&RENEW) && !limits.may_renew {
             return Err(AcknowledgeError::CannotRenew);
         }
-        let first = said.first.0.max(self.start);
+        let first = said.first.0.max(start);
         let before = self.runs.range(..=first).next_back().map_or(first, |(first, _)| *first);
         let is_held =
             |run: &Run| matches!(&run.state, State::Acquired { member: by, next: None, .. } if **by == *member);
@@ -407,7 +448,8 @@ impl SharePartition {
             }
             let then = match kind {
                 ACCEPT => Next::Acknowledged,
-                RELEASE if run.deliveries < limits.deliveries => Next::Available,
+                RELEASE => Next::after_failure(run.deliveries, limits),
+                REJECT if limits.has_dead_letters => Next::Archiving(Cause::Rejected),
                 _ => Next::Archived,
             };
             if kind == RELEASE && then == Next::Archived {
@@ -450,7 +492,9 @@ impl SharePartition {
         for (first, run) in &mut self.runs {
             match &run.state {
                 State::Acquired { until, next: None, .. } if *until <= now => {
-                    changed.push(lapse(*first, run, limits));
+                    let then = Next::after_failure(run.deliveries, limits);
+                    run.state = then.state(self.gathering);
+                    changed.push(stored(*first, run.end, then, run.deliveries));
                     if run.state == State::Archived {
                         self.dropped.expired += run.end - first;
                     }
@@ -528,8 +572,9 @@ impl SharePartition {
         if is_stored {
             self.start_is_new = false;
         } else {
-            // Expired records stay archived, whereas released ones are locked again.
+            // These records stay archived, whereas released ones are locked again.
             self.dropped.expired += write.dropped.expired;
+            self.dropped.unwritten += write.dropped.unwritten;
         }
         let mut is_free = false;
         let mut locked_until = None::<Monotonic>;
@@ -542,11 +587,7 @@ impl SharePartition {
                     locked_until = Some(locked_until.map_or(*until, |at| at.min(*until)));
                     continue;
                 }
-                run.state = match then {
-                    Next::Available => State::Available,
-                    Next::Acknowledged => State::Acknowledged,
-                    Next::Archived => State::Archived,
-                };
+                run.state = then.state(write.number);
                 is_free |= then == Next::Available;
             }
         }
@@ -560,13 +601,6 @@ impl SharePartition {
     }
 }
 
-/// Ends the lock of a run: the records are free, or given up after the last allowed delivery.
-fn lapse(first: i64, run: &mut Run, limits: &Limits) -> StateBatch {
-    let then = if run.deliveries < limits.deliveries { Next::Available } else { Next::Archived };
-    run.state = if then == Next::Available { State::Available } else { State::Archived };
-    stored(first, run.end, then, run.deliveries)
-}
-
 fn stored(first: i64, end: i64, state: Next, delivery_count: i16) -> StateBatch {
     StateBatch {
         first_offset: Offset(first),
@@ -574,6 +608,7 @@ fn stored(first: i64, end: i64, state: Next, delivery_count: i16) -> StateBatch 
         delivery_state: match state {
             Next::Available => delivery::AVAILABLE,
             Next::Acknowledged => delivery::ACKNOWLEDGED,
+            Next::Archiving(_) => delivery::ARCHIVING,
             Next::Archived => delivery::ARCHIVED,
         },
         delivery_count,

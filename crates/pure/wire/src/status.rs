@@ -22,9 +22,9 @@ use std::{ops::BitOr, time::Duration};
 
 pub use certificates::{CertificateStatus, DAY_MS, KeyStoreCheck, KeyStoreFault, PendingCertificate, first_expiry};
 pub use checks::{
-    AclRanges, ConnectCause, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, ImpairmentCheck, LogCheck,
-    LogFault, LogFaultKind, OutdatedNodes, OverriddenConfig, PeerFailure, RecurringFailure, StalledDirectory, StalledFollower,
-    UnknownConfig, UnreachableBroker,
+    AclRanges, ConnectCause, ConnectStage, DeadLetterFault, DeadLetterFaultKind, DirectoryCheck, DirectoryFault,
+    FailedOperation, ImpairmentCheck, LogCheck, LogFault, LogFaultKind, OutdatedNodes, OverriddenConfig, PeerFailure,
+    RecurringFailure, StalledDirectory, StalledFollower, UnknownConfig, UnreachableBroker,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
 pub use mirrors::{
@@ -109,6 +109,7 @@ pub struct NodeStatus {
     pub unknown_configs: Option<Vec<UnknownConfig>>,
     /// Also `None` if there are none.
     pub outdated_nodes: Option<OutdatedNodes>,
+    pub dead_letter_faults: Option<Vec<DeadLetterFault>>,
     /// `broker.rack`, if it is set. The metadata does not have that of a dedicated controller.
     pub rack: Option<String>,
     pub storage: Option<StorageStatus>,

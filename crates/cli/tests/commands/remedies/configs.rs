@@ -28,3 +28,15 @@ fn a_config_that_this_version_does_not_know_is_reported() {
     site.ok("config alter broker default --unset from.the.future --yes");
     site.recovers_from("config_unsupported");
 }
+
+#[test]
+fn the_advice_for_a_dead_letter_topic_leads_to_a_working_one() {
+    let (site, kind) = (Site::of(&[1], &[1]), "dead_letter_topic_unusable");
+    site.ok("config alter group workers --set errors.deadletterqueue.topic.name=dlq.jobs --yes");
+    site.problem(kind, "share.version is below 2").follow_and_agree("feature upgrade");
+    site.problem(kind, "it does not exist").follow("topic create");
+    site.recovers_from(kind);
+    site.ok("config alter topic dlq.jobs --unset errors.deadletterqueue.group.enable --yes");
+    site.problem(kind, "it lacks errors.deadletterqueue.group.enable").follow_and_agree("config alter");
+    site.recovers_from(kind);
+}

@@ -115,8 +115,10 @@ kinds! {
     GroupsAbandoned => "groups_abandoned": Note,
     /// A group has lag and no members, but consumers with manually assigned partitions may still use it.
     GroupsWithoutMembers => "groups_without_members": Note,
-    /// A share group has dropped records that reached the delivery limit.
+    /// A share group has dropped records without a dead letter, typically at the delivery limit.
     DeliveryLimitReached => "delivery_limit_reached": Note,
+    /// A share group's dead-letter topic is misconfigured, so failed records are dropped, or unavailable, so they wait.
+    DeadLetterTopicUnusable => "dead_letter_topic_unusable": AtRisk,
     /// A group has no committed offset for assigned partitions that contain records.
     GroupsWithoutCommits => "groups_without_commits": AtRisk | Note,
     /// Records were deleted before a group consumed them.
@@ -148,6 +150,12 @@ impl Kind {
     /// an upgrade that adds such a check must not make scripts fail on an unchanged cluster.
     #[must_use]
     pub fn is_advisory(self) -> bool {
-        matches!(self, Self::RackLossStopsWrites | Self::ConfigOverridden | Self::ConfigUnsupported)
+        matches!(
+            self,
+            Self::RackLossStopsWrites
+                | Self::ConfigOverridden
+                | Self::ConfigUnsupported
+                | Self::DeadLetterTopicUnusable
+        )
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use broker::node::Node;
 use coordinator::transaction::Status;
+use coordinator_runtime::DeadLetterCounts;
 use http::metrics::Writer;
 use protocol::{
     sorted::SortedMap,
@@ -68,7 +69,16 @@ fn write_groups(node: &Node, out: &mut Writer) {
         }
     }
 
-    let help = "Records that share groups dropped at the delivery limit, in partitions that this broker led";
+    let dead_letters = node.coordinators.share_partitions.dead_letters.counts();
+    let mut counter = |name: &str, help: &str, count: fn(&DeadLetterCounts) -> u64| {
+        let name = format!("kafka_server_sharegroupmetrics_deadletterqueue{name}");
+        let mut family = out.counters(&name, help);
+        dead_letters.iter().for_each(|(group, counts)| family.series(&[("group", group)], count(counts)));
+    };
+    counter("recordcount", "Dead letters written", |it| it.records);
+    counter("totalproducerequests", "Requests that write dead letters", |it| it.requests);
+    counter("failedproducerequests", "Failed requests that write dead letters", |it| it.failed_requests);
+    let help = "Records that share groups dropped without a dead letter, in partitions that this broker led";
     out.counter("milena_share_dropped_records", help, node.coordinators.share_partitions.dropped.total());
 
     let rebalances = &node.coordinators.groups.rebalances;

@@ -28,6 +28,8 @@ use crate::{
     quotas, tiers,
 };
 
+mod dead_letters;
+
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 

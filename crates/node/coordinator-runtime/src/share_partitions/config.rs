@@ -4,6 +4,7 @@
 
 use metadata::{
     config::{Overrides, ResourceType, table, value::Value},
+    dead_letters::DeadLetterQueue,
     image::ConfigResource,
 };
 use protocol::types::{Now, Offset, Timestamp};
@@ -54,6 +55,7 @@ impl ShareGroupConfig {
                 locks: number("partition.max.record.locks").into(),
                 lock_ms: u64::try_from(number("record.lock.duration.ms")).unwrap_or(0),
                 may_renew: value("share.renew.acknowledge.enable") == Some(Value::Boolean(true)),
+                has_dead_letters: image.features.has_dead_letters() && DeadLetterQueue::of(&image, group).is_some(),
             },
             isolation: match &*text("share.isolation.level") {
                 "read_committed" => FetchIsolation::TxnCommitted,

@@ -41,7 +41,9 @@ impl DroppedRecords {
     pub(super) fn record(&self, share: &LeaderSharePartition, write: &Write, delivery_limit: i16, now: Monotonic) {
         let (records, group) = (write.dropped.total(), truncate(&share.key.group));
         self.total.fetch_add(records.unsigned_abs(), Ordering::Relaxed);
-        if !self.log_limit.allows(&group, now) {
+        // The writer of dead letters has logged the others.
+        let records = records - write.dropped.unwritten;
+        if records == 0 || !self.log_limit.allows(&group, now) {
             return;
         }
         let archived = write.batches.iter().filter(|batch| batch.delivery_state == ARCHIVED);

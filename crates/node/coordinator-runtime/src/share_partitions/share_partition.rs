@@ -13,7 +13,9 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset},
 };
 use replica_manager::{FetchIsolation, Partition, ReadError, ReadRequest};
-use replication::share_partition::{Acknowledgement, Acquired, LogBatch, SharePartition, Wanted, Write, WriteNumber};
+use replication::share_partition::{
+    Acknowledgement, Acquired, DeadLetter, Limits, LogBatch, SharePartition, Wanted, Write, WriteNumber,
+};
 use server_common::{PendingResult, Promise, promise};
 use storage::{
     disk::{FileRange, read_exact},
@@ -50,6 +52,8 @@ struct Inner {
     promises: VecDeque<(WriteNumber, Promise<AcknowledgeResult>)>,
     /// When the next alarm for expired record locks is set.
     alarm: Option<Monotonic>,
+    /// Whether the worker for dead letters has this share partition.
+    has_dead_letter_writer: bool,
 }
 
 enum Stage {
@@ -98,7 +102,13 @@ impl Inner {
 
 impl LeaderSharePartition {
     pub(super) fn new(key: SharePartitionKey, partition: Arc<Partition>, epoch: LeaderEpoch) -> Self {
-        let inner = Inner { stage: Stage::Opening, waiting: Vec::new(), promises: VecDeque::new(), alarm: None };
+        let inner = Inner {
+            stage: Stage::Opening,
+            waiting: Vec::new(),
+            promises: VecDeque::new(),
+            alarm: None,
+            has_dead_letter_writer: false,
+        };
         Self { key, partition, epoch, inner: Mutex::new(inner) }
     }
 
@@ -106,12 +116,19 @@ impl LeaderSharePartition {
         matches!(self.inner.lock().stage, Stage::Closed(_))
     }
 
+    /// Whether this node still leads the partition in the same epoch.
+    pub(super) fn is_led(&self) -> bool {
+        self.partition.check_leader(LeaderEpoch::NONE).is_ok() && self.partition.leader_epoch() == self.epoch
+    }
+
     /// Whether members hold records, or wait until something is stored.
     pub(super) fn is_busy(&self) -> bool {
         let inner = self.inner.lock();
         match &inner.stage {
             Stage::Opening => true,
-            Stage::Open(window) => !inner.promises.is_empty() || window.next_lock().is_some(),
+            Stage::Open(window) => {
+                !inner.promises.is_empty() || window.next_lock().is_some() || inner.has_dead_letter_writer
+            }
             Stage::Closed(_) => false,
         }
     }
@@ -184,7 +201,32 @@ impl LeaderSharePartition {
         }
     }
 
-    /// The write in flight, if it drops records at the delivery limit.
+    /// Whether records wait for dead letters that nothing writes yet. The caller has to start a writer then.
+    pub(super) fn needs_dead_letter_writer(&self) -> bool {
+        let mut inner = self.inner.lock();
+        let is_needed = !inner.has_dead_letter_writer && inner.open().is_ok_and(|window| window.has_dead_letters());
+        inner.has_dead_letter_writer |= is_needed;
+        is_needed
+    }
+
+    /// The next dead letters. If there are none, the writer has to end.
+    pub(super) fn dead_letters(&self, limits: &Limits, count_max: usize) -> Vec<DeadLetter> {
+        let mut inner = self.inner.lock();
+        let letters: Vec<_> = inner.open().map_or(Vec::new(), |it| it.dead_letters(limits).take(count_max).collect());
+        inner.has_dead_letter_writer = !letters.is_empty();
+        letters
+    }
+
+    /// See [`SharePartition::archive_dead_letters`].
+    pub(super) fn archive_dead_letters(&self, letters: &[DeadLetter], are_written: bool) {
+        let mut inner = self.inner.lock();
+        if let Ok(window) = inner.open() {
+            window.archive_dead_letters(letters, are_written);
+            inner.wake();
+        }
+    }
+
+    /// The write in flight, if it drops records.
     pub(super) fn dropping_write(&self) -> Option<Write> {
         self.inner.lock().open().ok()?.under_way().filter(|write| write.dropped.total() > 0).cloned()
     }

@@ -7,8 +7,9 @@ use protocol::{
 
 use super::{Body, ShareCoordinator, SharePartitionKey, Stored};
 
-/// The stored delivery state of an accepted record. Higher states are those of archived records.
+/// The stored delivery states of finished records.
 const ACKNOWLEDGED: i8 = 2;
+const ARCHIVED: i8 = 4;
 
 /// What a share partition's consumers have done. Kafka's record format has no place for it, so it is not stored.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +29,7 @@ impl ShareCoordinator {
     pub(super) fn status(&self, key: &SharePartitionKey, stored: &Stored) -> Option<SharePartitionStatus> {
         let mut start = Some(stored.start).filter(|start| *start >= Offset::ZERO)?;
         for batch in stored.batches.iter() {
-            if batch.first_offset > start || batch.delivery_state < ACKNOWLEDGED {
+            if batch.first_offset > start || ![ACKNOWLEDGED, ARCHIVED].contains(&batch.delivery_state) {
                 break;
             }
             start = start.max(Offset(batch.last_offset.0.saturating_add(1)));

@@ -212,7 +212,7 @@ impl SharePartition {
     }
 
     /// Gives up records that no longer exist or must not be delivered.
-    fn archive(&mut self, range: Range<i64>, is_meant: impl Fn(&State) -> bool) {
+    pub(super) fn archive(&mut self, range: Range<i64>, is_meant: impl Fn(&State) -> bool) {
         if range.start < range.end {
             let meant = self.cut_out(range).map(|(_, run)| run).filter(|run| is_meant(&run.state));
             meant.for_each(|run| run.state = State::Archived);

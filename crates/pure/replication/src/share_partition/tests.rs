@@ -3,7 +3,7 @@ use protocol::sorted::SortedMap;
 
 use super::*;
 
-const LIMITS: Limits = Limits { deliveries: 5, locks: 100, lock_ms: 30, may_renew: true };
+const LIMITS: Limits = Limits { deliveries: 5, locks: 100, lock_ms: 30, may_renew: true, has_dead_letters: false };
 
 fn at(ms: u64) -> Monotonic {
     Monotonic::default().plus_ms(ms)
@@ -333,12 +333,51 @@ fn only_records_that_reach_the_delivery_limit_count_as_dropped() {
     partition.acknowledge("a", &[say(0, 4, &[0, 1, 2, 2, 3])], &limits, at(0)).unwrap();
     partition.expire(&limits, at(30));
     let mut stored = partition.clone();
-    assert_eq!(stored.take_write().unwrap().dropped, Dropped { released: 2, expired: 5 });
+    assert_eq!(stored.take_write().unwrap().dropped, Dropped { released: 2, expired: 5, unwritten: 0 });
     stored.written(true, &limits, at(30));
     assert_eq!(stored.dropped.total(), 0);
 
     assert!(partition.take_write().is_some());
     partition.written(false, &limits, at(30));
     let retried = partition.take_write().unwrap().dropped;
-    assert_eq!(retried, Dropped { released: 0, expired: 10 }, "the acknowledgements are void, and each counts once");
+    assert_eq!(
+        retried,
+        Dropped { released: 0, expired: 10, unwritten: 0 },
+        "the acknowledgements are void, and each counts once"
+    );
+}
+
+#[test]
+fn a_pending_dead_letter_does_not_void_the_acknowledgement_of_deleted_records() {
+    let limits = Limits { has_dead_letters: true, ..LIMITS };
+    let mut partition = SharePartition::load(0, Offset(0), &[]);
+    acquire(&mut partition, "m", wanted(4), &log(&[4]), 0);
+    partition.acknowledge("m", &[say(0, 0, &[REJECT])], &limits, at(0)).unwrap();
+    partition.log_starts_at(Offset(2));
+    assert!(partition.acknowledge("m", &[say(1, 3, &[ACCEPT])], &limits, at(0)).is_ok());
+}
+
+#[test]
+fn a_record_is_finished_only_after_its_dead_letter_even_if_the_log_start_passes_it() {
+    let limits = Limits { deliveries: 1, has_dead_letters: true, ..LIMITS };
+    let mut partition = SharePartition::load(0, Offset(0), &[]);
+    acquire(&mut partition, "m", wanted(4), &log(&[4]), 0);
+    partition.acknowledge("m", &[say(0, 2, &[REJECT, RELEASE, 0])], &limits, at(0)).unwrap();
+    partition.expire(&limits, at(30));
+    partition.log_starts_at(Offset(9));
+    assert_eq!(partition.dead_letters(&limits).count(), 0, "the state is not stored yet");
+    let write = partition.take_write().unwrap();
+    partition.written(true, &limits, at(30));
+
+    let letters: Vec<_> = partition.dead_letters(&limits).collect();
+    let causes = Vec::from_iter(letters.iter().map(|letter| (letter.offset.0, letter.cause)));
+    assert_eq!(causes, [(0, Cause::Rejected), (1, Cause::DeliveryLimit), (3, Cause::DeliveryLimit)]);
+    assert_eq!((partition.start(), write.dropped.total()), (Offset(0), 0));
+    assert_eq!(SharePartition::load(0, write.start, &write.batches).dead_letters(&limits).count(), 3);
+
+    partition.archive_dead_letters(&letters[..2], true);
+    assert_eq!(partition.start(), Offset(3));
+    partition.archive_dead_letters(&letters[2..], false);
+    let write = partition.take_write().unwrap();
+    assert_eq!((write.start, write.dropped.total()), (Offset(9), 1));
 }

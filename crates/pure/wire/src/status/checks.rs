@@ -249,6 +249,35 @@ pub struct OutdatedNodes {
     pub resource: String,
 }
 
+/// A share group that cannot write to its dead-letter topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeadLetterFault {
+    pub group: String,
+    pub topic: String,
+    pub kind: DeadLetterFaultKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DeadLetterFaultKind {
+    #[error("share.version is below 2")]
+    FeatureDisabled,
+    #[error("its name is not a valid topic name")]
+    InvalidName,
+    #[error("its name does not start with '{prefix}'")]
+    WrongPrefix { prefix: String },
+    #[error("it does not exist")]
+    Missing,
+    #[error("it lacks errors.deadletterqueue.group.enable=true")]
+    NotEnabled,
+    #[error("it is compacted, and the group writes no keys")]
+    NeedsKeys,
+    /// The topic is usable, so the broker keeps trying, and the group waits.
+    #[error("{reason}")]
+    Stalled { reason: String },
+    #[error("of a reason that this version does not know")]
+    Unknown,
+}
+
 /// The numbers of ACLs whose host is an address range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AclRanges {

@@ -34,6 +34,7 @@ structs! {
         18: rack,
         19: unknown_configs,
         20: outdated_nodes,
+        21: dead_letter_faults,
     }
     AclRanges { 0: denials, 1: ignored_grants }
     Bounded<T> { 0: items, 1: omitted }
@@ -65,6 +66,7 @@ structs! {
     OverriddenConfig { 0: name, 1: static_name, 2: static_value, 3: dynamic_value }
     UnknownConfig { 0: name, 1: example, 2: resources }
     OutdatedNodes { 0: nodes, 1: config, 2: resource }
+    DeadLetterFault { 0: group, 1: topic, 2: kind }
     StalledDirectory { 0: dir, 1: is_recovering }
     UnreachableBroker { 0: broker, 1: is_recovering }
 
@@ -92,6 +94,15 @@ structs! {
 }
 
 enums! {
+    DeadLetterFaultKind {
+        1: FeatureDisabled,
+        2: InvalidName,
+        3: WrongPrefix { 0: prefix },
+        4: Missing,
+        5: NotEnabled,
+        6: NeedsKeys,
+        7: Stalled { 0: reason },
+    }
     DirectoryFault {
         1: MetaPropertiesMissing { 0: dir },
         2: Inaccessible { 0: path, 1: error },

@@ -99,6 +99,7 @@ fn checks(node: &Node, now: Monotonic) -> StatusReport {
         overridden_configs: Some(node.metadata_cache.config_layers(&node.image()).overridden_by_default()),
         unknown_configs: Some(node.image().configs.unknown().take(UNKNOWN_CONFIGS_MAX).collect()),
         outdated_nodes: outdated_nodes(node),
+        dead_letter_faults: Some(dead_letter_faults(node)),
         rack: node.config.rack.clone(),
         ..aged(network.node)
     };
@@ -112,6 +113,13 @@ fn outdated_nodes(node: &Node) -> Option<protocol::status::OutdatedNodes> {
     let nodes = required.unmet_by(&image, node.quorum.last_overview().voters.iter().map(|(id, _)| id.0));
     let (config, resource) = (required.config.clone(), required.resource.to_string());
     (!nodes.is_empty()).then_some(protocol::status::OutdatedNodes { nodes, config, resource })
+}
+
+fn dead_letter_faults(node: &Node) -> Vec<protocol::status::DeadLetterFault> {
+    const LISTED_MAX: usize = 100;
+    let image = node.image();
+    let misconfigured = metadata::dead_letters::faults(&image, node.metadata_cache.config_layers(&image));
+    misconfigured.chain(node.coordinators.share_partitions.dead_letters.stalls(&image)).take(LISTED_MAX).collect()
 }
 
 fn storage(node: &Node, now: Monotonic) -> StorageStatus {

@@ -41,6 +41,9 @@ pub(super) fn check(broker: BrokerLayers<'_>, overrides: &Overrides) -> Result<(
             return conflict(format!("{name} must be less than or equal to {max}"));
         }
     }
+    if overrides.get(crate::dead_letters::TOPIC_NAME).is_some_and(|topic| topic.trim().starts_with("__")) {
+        return conflict(format!("{}: the name must not start with '__'", crate::dead_letters::TOPIC_NAME));
+    }
     for role in ["standby", "warmup"] {
         let (name, max) = (format!("streams.num.{role}.replicas"), format!("group.streams.max.{role}.replicas"));
         if value(&name).is_some_and(|value| value > broker.int(&max)) {

@@ -47,6 +47,10 @@ configs! { pub(super) static SHARE, Kafka:
         "Minimum `share.assignment.interval.ms` that a group can set.";
     "group.share.max.assignment.interval.ms", Int, "15000", AtLeast(0), ReadOnly, Works,
         "Maximum `share.assignment.interval.ms` that a group can set.";
+    "errors.deadletterqueue.topic.name.prefix", String, "dlq.", Any, ClusterWide, Works,
+        "Required prefix of dead-letter topics; empty for none.";
+    "errors.deadletterqueue.auto.create.topics.enable", Boolean, "false", Any, ClusterWide, Works,
+        "Whether a missing dead-letter topic is created.";
     "share.coordinator.state.topic.num.partitions", Int, "50", AtLeast(1), ReadOnly, Works,
         "Number of partitions for `__share_group_state`.";
     "share.coordinator.state.topic.replication.factor", Short, "3", AtLeast(1), ReadOnly, Works,

@@ -14,6 +14,11 @@ configs! { pub(super) static GROUP, Kafka:
     "consumer.session.timeout.ms", Int, "45000", AtLeast(1), Resource, Works,
         "Session timeout for consumer groups. A member is removed after this long without a heartbeat.",
         from [Synonym::same("group.consumer.session.timeout.ms")];
+    "errors.deadletterqueue.copy.record.enable", Boolean, "false", Any, Resource, Works,
+        "Whether a dead letter has the key and value of its record, in addition to the headers that identify it.";
+    "errors.deadletterqueue.topic.name", String, "", Any, Resource, Works,
+        "Topic for the records that a share group rejects or fails to process; empty for none. Requires \
+         `share.version` 2.";
     "share.assignment.interval.ms", Int, "1000", AtLeast(0), Resource, Works,
         "Minimum interval between assignment updates for a share group.",
         from [Synonym::same("group.share.assignment.interval.ms")];

@@ -58,6 +58,9 @@ configs! { pub(super) static INTERNAL, Internal:
     "group.share.persister.class.name", String, "org.apache.kafka.server.share.persister.DefaultStatePersister",
         Any, ReadOnly, Works,
         "Class that stores the state of share groups; nothing is stored if it is empty.";
+    "group.share.dlq.manager.class.name", String, "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager",
+        Any, ReadOnly, WouldBreakAPromise,
+        "Class that writes the dead letters of share groups.";
     "share.coordinator.state.topic.prune.interval.ms", Int, "300000", AtLeast(1), ReadOnly, Works,
         "How often obsolete records of the share state are deleted.";
     "share.coordinator.cold.partition.snapshot.interval.ms", Int, "300000", AtLeast(1), ReadOnly, Works,

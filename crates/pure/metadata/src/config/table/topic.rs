@@ -25,6 +25,8 @@ configs! { pub(super) static TOPIC, Kafka:
     "delete.retention.ms", Long, "86400000", AtLeast(0), Resource, Works,
         "How long tombstones are retained in a compacted log.",
         from [Synonym::same("log.cleaner.delete.retention.ms")];
+    "errors.deadletterqueue.group.enable", Boolean, "false", Any, Resource, Works,
+        "Whether share groups may write dead letters to this topic.";
     "file.delete.delay.ms", Long, "60000", AtLeast(0), Resource, Works,
         "How long a deleted segment's files stay on disk.",
         from [Synonym::same("log.segment.delete.delay.ms")];
