@@ -100,6 +100,7 @@
 //! | `reads-need-no-commit` | A client reads state that can still be lost | Redpanda #11840, #16475 |
 //! | `deleted-replica-leads` | A batch that waits while its replica moves away gets a storage error | |
 //! | `full-disk-ends-no-transaction` | A transaction whose last record found the disk full is never completed, and its producer begins no other | |
+//! | `dead-letters-are-not-awaited` | A share group archives a record before its dead letter is committed | |
 //! | **Mirrors** | | |
 //! | `mirror-without-reset` | After a stop, the source's producer IDs collide with local ones, and new writes are dropped | |
 //! | `mirror-without-check` | A mirror continues a log that has diverged from the source's | |

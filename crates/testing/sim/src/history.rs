@@ -37,7 +37,7 @@ mod copies;
 mod facts;
 mod ledger;
 mod log;
-mod shares;
+pub(crate) mod shares;
 mod transactions;
 
 pub(crate) use copies::{Copies, value as copy_value};

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use metadata::record::MetadataRecord;
 use serde::{Deserialize, Serialize};
 
 mod fault;
@@ -135,8 +136,14 @@ pub(crate) enum Workload {
     Audit { topic: String, pace_ms: u64 },
     /// Copies them exactly once, as the members of a consumer group, and reads the copies.
     Copy { from: String, to: String, members: u8, pace_ms: u64 },
-    /// Reads the first partition as the members of a share group.
-    Share { topic: String, members: u8, pace_ms: u64 },
+    /// Reads the first partition as the members of a share group. With a dead-letter topic, they reject some records.
+    Share {
+        topic: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        dead_letters: Option<String>,
+        members: u8,
+        pace_ms: u64,
+    },
     /// Reads at random offsets, and compares the responses with the ledger.
     Verify { pace_ms: u64 },
     /// Trims these topics of the ledger, moves replicas between directories, and discards holes too early.
@@ -194,6 +201,18 @@ impl Cluster {
         self.topics.iter().find(|topic| topic.name == name)
     }
 
+    pub(crate) fn dead_letter_topic(&self) -> Option<&str> {
+        self.workloads.iter().find_map(|workload| match workload {
+            Workload::Share { dead_letters, .. } => dead_letters.as_deref(),
+            _ => None,
+        })
+    }
+
+    /// The feature levels that the nodes are formatted with.
+    pub(crate) fn bootstrap_records(&self) -> Vec<MetadataRecord> {
+        if self.dead_letter_topic().is_some() { quorum::latest_records() } else { quorum::default_records() }
+    }
+
     /// Whether any node can lose unsynced data. Otherwise, even topics with `process-crash` durability must keep every
     /// record.
     pub(crate) fn has_power_cuts(&self) -> bool {
@@ -242,8 +261,10 @@ impl Workload {
             | Self::Commit { topic, .. }
             | Self::Transact { topic, .. }
             | Self::Audit { topic, .. }
-            | Self::Share { topic, .. }
             | Self::Authorize { topic, .. } => vec![topic],
+            Self::Share { topic, dead_letters, .. } => {
+                [topic].into_iter().chain(dead_letters).map(|it| &**it).collect()
+            }
             Self::Copy { from, to, .. } => vec![from, to],
             Self::Verify { .. } | Self::Balance => Vec::new(),
         }

@@ -1,7 +1,8 @@
 //! A member of a share group that reads the only partition of a topic in the [ledger](crate::history::Ledger). It
-//! accepts most records, releases some, and lets the locks of others expire.
+//! accepts most records, releases some, and lets the locks of others expire. If the group has a dead-letter topic, it
+//! also rejects some.
 //!
-//! Source: KIP-932; Kafka `ShareConsumeRequestManager`.
+//! Source: KIP-932, KIP-1191; Kafka `ShareConsumeRequestManager`.
 
 use protocol::{
     ErrorCode,
@@ -20,7 +21,7 @@ use super::{
 };
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
-    history::History,
+    history::{History, shares::Outcome},
     outcome::Check,
 };
 
@@ -31,6 +32,7 @@ const VERSION: i16 = 1;
 
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 
 /// From this delivery on, a record is always accepted, so that it stays far from the delivery limit.
 const LAST_DELIVERY: i16 = 3;
@@ -42,8 +44,8 @@ enum Request {
     Find,
     Heartbeat,
     Fetch {
-        /// The offsets that it accepts.
-        accepted: Vec<i64>,
+        /// The offsets that it accepts or rejects.
+        finished: Vec<(i64, Outcome)>,
         /// The broker's leader epoch, and the time, when it was sent.
         sent: (LeaderEpoch, Monotonic),
     },
@@ -54,6 +56,7 @@ enum Request {
 pub(crate) struct ShareConsumer {
     links: Links<Request>,
     log: usize,
+    dead_letter_log: Option<usize>,
     pace_us: u64,
     coordinator: Option<BrokerId>,
     member_epoch: i32,
@@ -66,10 +69,18 @@ pub(crate) struct ShareConsumer {
 }
 
 impl ShareConsumer {
-    pub(crate) fn new(name: String, topic: usize, pace_us: u64, history: &History) -> Self {
+    pub(crate) fn new(
+        name: String,
+        topic: usize,
+        dead_letters: Option<usize>,
+        pace_us: u64,
+        history: &History,
+    ) -> Self {
+        let log_of = |topic| history.ledger.logs.iter().position(|log| log.topic == topic).expect("a valid plan");
         Self {
             links: Links::new(name),
-            log: history.ledger.logs.iter().position(|log| log.topic == topic).expect("a valid plan"),
+            log: log_of(topic),
+            dead_letter_log: dead_letters.map(log_of),
             pace_us,
             coordinator: None,
             member_epoch: 0,
@@ -108,9 +119,13 @@ impl ShareConsumer {
         let mut acknowledgement_batches = std::mem::take(&mut self.acknowledgements);
         // The request that opens a session cannot acknowledge anything.
         acknowledgement_batches.retain(|_| epoch > 0);
-        let accepted = acknowledgement_batches.iter().filter(|batch| batch.acknowledge_types == [ACCEPT]);
-        let accepted: Vec<_> = accepted.map(|batch| batch.first_offset.0).collect();
-        cx.history.shares.accepting(&accepted);
+        let finished = acknowledgement_batches.iter().filter_map(|batch| match batch.acknowledge_types[..] {
+            [ACCEPT] => Some((batch.first_offset.0, Outcome::Accepted)),
+            [REJECT] => Some((batch.first_offset.0, Outcome::Rejected)),
+            _ => None,
+        });
+        let finished: Vec<_> = finished.collect();
+        cx.history.shares.finishing(&finished);
         let partitions = vec![FetchPartition { partition_index: 0, acknowledgement_batches }];
         let request = ShareFetchRequest {
             group_id: Some(GROUP.into()),
@@ -125,7 +140,7 @@ impl ShareConsumer {
         };
         let leader_epochs = &cx.history.ledger.logs[self.log].leader_epochs;
         let sent = (leader_epochs.get(&leader).copied().unwrap_or(LeaderEpoch::NONE), cx.now.mono);
-        self.links.send(cx, leader, &request, VERSION, Request::Fetch { accepted, sent });
+        self.links.send(cx, leader, &request, VERSION, Request::Fetch { finished, sent });
     }
 
     /// Returns the response's error code.
@@ -146,7 +161,7 @@ impl ShareConsumer {
                 }
                 Ok(response.error_code)
             }
-            Request::Fetch { accepted, sent } => {
+            Request::Fetch { finished, sent } => {
                 let response = read::<ShareFetchRequest<'_>>(body, VERSION)?;
                 if response.error_code != ErrorCode::NONE {
                     self.session = None;
@@ -156,7 +171,7 @@ impl ShareConsumer {
                 };
                 if data.acknowledge_error_code == ErrorCode::NONE {
                     let newest = cx.history.ledger.logs[self.log].leader_epochs.values().max().copied();
-                    cx.history.shares.accepted(accepted, newest.unwrap_or(LeaderEpoch::NONE), cx.now.mono);
+                    cx.history.shares.finished(finished, newest.unwrap_or(LeaderEpoch::NONE), cx.now.mono);
                 }
                 self.process(data, *sent, cx)?;
                 Ok(data.error_code)
@@ -191,6 +206,7 @@ impl ShareConsumer {
                     _ if cx.is_ending || acquired.delivery_count >= LAST_DELIVERY => ACCEPT,
                     0 => continue,
                     1 | 2 => RELEASE,
+                    3..=5 if self.dead_letter_log.is_some() => REJECT,
                     _ => ACCEPT,
                 };
                 let (first_offset, last_offset) = (Offset(offset), Offset(offset));
@@ -246,8 +262,11 @@ impl Client for ShareConsumer {
         }
     }
 
-    /// Whether every committed record was delivered and processed.
+    /// Whether every committed record was delivered and processed, and every rejected one has its dead letter. A record
+    /// that was archived too early never gets one.
     fn is_done(&self, history: &History) -> bool {
-        history.shares.has_processed(history.ledger.logs[self.log].end())
+        let (shares, logs) = (&history.shares, &history.ledger.logs);
+        let has_letter = |offset| self.dead_letter_log.is_some_and(|log| logs[log].dead_letters.contains(&offset));
+        shares.has_processed(logs[self.log].end()) && shares.rejected().all(has_letter)
     }
 }

@@ -3,7 +3,7 @@
 //! an old copy.
 
 use protocol::types::{Timestamp, Uuid};
-use quorum::{Formatter, InitialVoters, default_records, format};
+use quorum::{Formatter, InitialVoters, format};
 use std::path::Path;
 
 use storage::disk::{Disk, FaultDisk};
@@ -130,7 +130,7 @@ impl World {
             None => {
                 let disk = FaultDisk::new(self.faults.u64(..));
                 let (cluster_id, voters) = (&*self.cluster_id, InitialVoters::Elsewhere);
-                let what = Formatter { cluster_id, voters, records: default_records() };
+                let what = Formatter { cluster_id, voters, records: self.plan.bootstrap_records() };
                 let (now, mut new_id) = (true_time(self.time_ns).wall, || uuid(&mut self.faults));
                 format(&disk, &self.hosts[host].config, &what, false, &mut new_id, now).expect("an empty disk");
                 disk

@@ -47,6 +47,8 @@ pub(crate) struct CommittedLog {
     /// Whether a mirror may write it. It then has the gaps of its source, and `milena mirror recover` truncates it.
     pub(crate) is_mirrored: bool,
     pub(crate) allows_unclean_elections: bool,
+    /// The offsets of the share group's records for which it has committed dead letters.
+    pub(crate) dead_letters: SortedSet<i64>,
     /// The first offset that it has been truncated to, until all replicas have followed.
     truncated_to: Option<i64>,
     /// The batches that those truncations have removed.
@@ -195,6 +197,8 @@ impl CommittedLog {
         for record in batch.records(batch.body()) {
             let record = record.map_err(|error| format!("{error:?}"))?;
             self.skip_to(record.offset.0, |_| known.clone());
+            let source = record.headers.into_iter().find(|header| header.key == b"__dlq.errors.offset");
+            self.dead_letters.extend(source.and_then(|header| str::from_utf8(header.value?).ok()?.parse::<i64>().ok()));
             let decides = is_marker.then(|| self.open.remove(&batch.producer_id)).flatten().unwrap_or_default();
             self.records.push(Record {
                 key: record.key.map(<[u8]>::to_vec),

@@ -1,30 +1,52 @@
 //! What the share group has done with the records of its partition. Each is delivered at least once, and never again
-//! after the broker has confirmed its acceptance.
+//! after the broker has confirmed its acceptance or rejection.
 
 use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Monotonic},
 };
 
-/// The offsets that a member has tried to accept. Once that is confirmed: when, and in which leader epoch at most.
+/// How a member is done with a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Accepted,
+    Rejected,
+}
+
+#[derive(Debug)]
+struct Confirmation {
+    outcome: Outcome,
+    /// The newest leader epoch at that time.
+    epoch: LeaderEpoch,
+    at: Monotonic,
+}
+
+/// The offsets that a member has tried to accept or reject, and the broker's first confirmation.
 #[derive(Debug, Default)]
-pub(crate) struct Shares(SortedMap<i64, Option<(LeaderEpoch, Monotonic)>>);
+pub(crate) struct Shares(SortedMap<i64, Option<Confirmation>>);
 
 impl Shares {
-    pub(crate) fn accepting(&mut self, offsets: &[i64]) {
-        offsets.iter().for_each(|offset| _ = self.0.entry(*offset).or_default());
+    pub(crate) fn finishing(&mut self, offsets: &[(i64, Outcome)]) {
+        offsets.iter().for_each(|(offset, _)| _ = self.0.entry(*offset).or_default());
     }
 
-    pub(crate) fn accepted(&mut self, offsets: &[i64], epoch: LeaderEpoch, now: Monotonic) {
-        offsets.iter().for_each(|offset| _ = self.0.entry(*offset).or_default().get_or_insert((epoch, now)));
+    pub(crate) fn finished(&mut self, offsets: &[(i64, Outcome)], epoch: LeaderEpoch, at: Monotonic) {
+        for &(offset, outcome) in offsets {
+            self.0.entry(offset).or_default().get_or_insert(Confirmation { outcome, epoch, at });
+        }
+    }
+
+    /// The offsets whose rejection was confirmed.
+    pub(crate) fn rejected(&self) -> impl Iterator<Item = i64> {
+        self.0.iter().filter_map(|(offset, it)| (it.as_ref()?.outcome == Outcome::Rejected).then_some(*offset))
     }
 
     /// Checks a record that was acquired by a fetch, given the broker's leader epoch and the time when that was sent. A
     /// deposed leader cannot know what its successor has delivered.
     pub(crate) fn check_delivery(&self, offset: i64, (epoch, sent): (LeaderEpoch, Monotonic)) -> Result<(), String> {
         match self.0.get(&offset) {
-            Some(Some((accepted_in, accepted_at))) if *accepted_in <= epoch && *accepted_at < sent => {
-                Err(format!("offset {offset} is delivered again, although it was accepted"))
+            Some(Some(confirmed)) if confirmed.epoch <= epoch && confirmed.at < sent => {
+                Err(format!("offset {offset} is delivered again, although it was {:?}", confirmed.outcome))
             }
             _ => Ok(()),
         }
@@ -43,8 +65,8 @@ mod tests {
     #[test]
     fn only_a_later_fetch_from_a_current_leader_must_not_get_an_accepted_record() {
         let mut shares = Shares::default();
-        shares.accepting(&[0, 1]);
-        shares.accepted(&[0], LeaderEpoch(2), Monotonic(10));
+        shares.finishing(&[(0, Outcome::Accepted), (1, Outcome::Rejected)]);
+        shares.finished(&[(0, Outcome::Accepted)], LeaderEpoch(2), Monotonic(10));
         let may_deliver =
             |offset, epoch, at| shares.check_delivery(offset, (LeaderEpoch(epoch), Monotonic(at))).is_ok();
         assert!(!may_deliver(0, 2, 11) && !may_deliver(0, 3, 11));

@@ -3,6 +3,7 @@
 
 use fastrand::Rng;
 use metadata::{
+    dead_letters,
     mirror::COPIED_CONFIGS,
     topic_name::{CONSUMER_OFFSETS, REMOTE_LOG_METADATA, SHARE_GROUP_STATE, TRANSACTION_STATE},
 };
@@ -37,6 +38,7 @@ const UNCLEAN_REPAIRED: &str = "unclean-repaired";
 
 const KEYED: &str = "keyed";
 
+const DEAD_LETTERS: &str = "dlq.queue";
 const EXPIRING: &str = "expiring";
 
 impl Plan {
@@ -203,7 +205,9 @@ impl Generator<'_> {
             let topic = self.add_deleting_topic("queue", 1, true, &[("internal.segment.bytes", "800")]);
             let members = self.rng.u8(1..=3);
             self.add(|pace_ms| Workload::Update { topic: topic.clone(), pace_ms });
-            self.add(|pace_ms| Workload::Share { topic, members, pace_ms: member_pace_ms(pace_ms) });
+            let dead_letters =
+                self.rng.bool().then(|| self.add_topic(DEAD_LETTERS, 1, true, &[(dead_letters::ENABLE, "true")]));
+            self.add(|pace_ms| Workload::Share { topic, dead_letters, members, pace_ms: member_pace_ms(pace_ms) });
         }
         if self.has(Compaction) {
             let topic = self.add_compacted_topic(KEYED, true);
@@ -391,7 +395,8 @@ impl Generator<'_> {
     /// Whether the clients can continue after a topic of the ledger has lost records.
     fn is_expendable(&self, topic: &Topic) -> bool {
         let is_vital = match &*topic.name {
-            TRANSACTION_STATE | REMOTE_LOG_METADATA | SHARE_GROUP_STATE | "queue" | UNCLEAN | mirrors::TOPIC => true,
+            TRANSACTION_STATE | REMOTE_LOG_METADATA | SHARE_GROUP_STATE => true,
+            "queue" | DEAD_LETTERS | UNCLEAN | mirrors::TOPIC => true,
             CONSUMER_OFFSETS => self.has_any(&[Pipelines, ShareGroups, Mirrors]),
             "transactional" | "copies" => self.has_any(&[Pipelines, Restores]),
             _ => false,

@@ -1,7 +1,7 @@
 //! The beginning of a run: the nodes are formatted and find each other, and the plan's topics and clients are created.
 
 use fastrand::Rng;
-use metadata::config::ResourceType;
+use metadata::{config::ResourceType, dead_letters};
 use protocol::{
     ErrorCode,
     messages::{
@@ -11,7 +11,7 @@ use protocol::{
     },
     types::{BrokerId, Uuid},
 };
-use quorum::{Formatter, InitialVoters, default_records, format};
+use quorum::{Formatter, InitialVoters, format};
 
 use super::{
     Event, MS, World,
@@ -71,7 +71,7 @@ impl World {
         }
         for i in 0..self.hosts.len() {
             let (voters, host) = (self.initial_voters(i), &mut self.hosts[i]);
-            let what = Formatter { cluster_id: &self.cluster_id, voters, records: default_records() };
+            let what = Formatter { cluster_id: &self.cluster_id, voters, records: self.plan.bootstrap_records() };
             let (now, mut new_id) = (true_time(self.time_ns).wall, || uuid(rng));
             format(&host.disk, &host.config, &what, false, &mut new_id, now).map_err(|error| error.to_string())?;
             host.start(self.time_ns)?;
@@ -157,8 +157,11 @@ impl World {
         let configs = self.plan.dynamic_configs.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
         let mut request = alter_configs(None, configs);
         if self.plan.workloads.iter().any(|workload| matches!(workload, Workload::Share { .. })) {
-            let reset = alter_configs(None, [("share.auto.offset.reset".to_owned(), Some("earliest".to_owned()))]);
-            request.resources.extend(reset.resources.into_iter().map(|resource| AlterConfigsResource {
+            let dead_letters = self.plan.dead_letter_topic().map(|topic| (dead_letters::TOPIC_NAME, topic));
+            let copies = dead_letters.map(|_| (dead_letters::COPY_RECORDS, "true"));
+            let configs = [("share.auto.offset.reset", "earliest")].into_iter().chain(dead_letters).chain(copies);
+            let group = alter_configs(None, configs.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))));
+            request.resources.extend(group.resources.into_iter().map(|resource| AlterConfigsResource {
                 resource_type: ResourceType::Group.code(),
                 resource_name: share_consumer::GROUP.into(),
                 ..resource

@@ -63,7 +63,7 @@ impl World {
             Workload::Share { members, pace_ms, .. } => {
                 for _ in 0..members.max(1) {
                     self.add_client("worker", |name, history, _| {
-                        ShareConsumer::new(name, topics[0], pace_ms * 1000, history)
+                        ShareConsumer::new(name, topics[0], topics.get(1).copied(), pace_ms * 1000, history)
                     });
                 }
             }
