@@ -30,7 +30,7 @@ pub use health::{
 
 pub use describe::{describe, describe_briefly, describe_one_of_many};
 pub use guard::GroupGuard;
-pub use report::{GroupReport, PartitionReport};
+pub use report::{DeadLetterTopic, GroupReport, PartitionReport};
 
 /// The groups that have a coordinator, by id.
 #[derive(Debug)]

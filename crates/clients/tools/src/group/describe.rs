@@ -4,18 +4,20 @@ use std::time::Duration;
 
 use client::{
     Admin, Cluster,
-    admin::{AdminError, GroupDescription, GroupOffsets, GroupPosition, OffsetSpec, Refusal},
+    admin::{
+        AdminError, ConfigResource, GroupDescription, GroupOffsets, GroupPosition, OffsetSpec, Refusal, ResourceType,
+    },
     cluster::{ClusterError, Topic},
     consumer::Isolation,
     instant::now,
 };
 use health::{
-    Brokers, ages_ms,
+    Brokers, NodeStatuses, ages_ms,
     beyond_end::divergence,
     group_progress::{Activity, LogOffsets, Position, Progress, SignsOfLife, may_be_only_markers},
     log_tails,
 };
-use metadata::topic_name::CONSUMER_OFFSETS;
+use metadata::{dead_letters, topic_name::CONSUMER_OFFSETS};
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -24,7 +26,7 @@ use protocol::{
 use tokio::time::Instant;
 use tools_common::{Error, Resource, may_hide_topics};
 
-use super::{GroupGuard, GroupReport, PartitionReport, is_share};
+use super::{DeadLetterTopic, GroupGuard, GroupReport, PartitionReport, is_share};
 use crate::{offsets, transaction};
 
 /// How long to wait for the next records of a group. Without their ages, the rest of the description is still correct.
@@ -56,7 +58,15 @@ impl GroupReport {
         let names = positions.keys().chain(assigned).cloned().collect::<SortedSet<_>>();
         let partitions = names.iter().map(|name| PartitionReport::new(name.clone(), positions.remove(name))).collect();
         let activity = Activity::of(signs, now());
-        Self { group, activity, last_commit, partitions, transactions: Vec::new(), may_hide_topics: false }
+        Self {
+            group,
+            activity,
+            last_commit,
+            partitions,
+            transactions: Vec::new(),
+            may_hide_topics: false,
+            dead_letters: None,
+        }
     }
 
     /// Brokers before Kafka 4.0 describe an unknown group as if it were dead.
@@ -114,6 +124,25 @@ impl GroupReport {
         Ok(())
     }
 
+    async fn add_dead_letter_topic(&mut self, admin: &Admin) -> Result<(), AdminError> {
+        if !is_share(&self.group) {
+            return Ok(());
+        }
+        let group = ConfigResource { kind: ResourceType::Group, name: self.group.id.clone() };
+        let configs = match admin.describe_configs(&group, Some(&[dead_letters::TOPIC_NAME]), false).await {
+            // Describing a group does not take the permission to read its configs.
+            Err(AdminError::Refused(Refusal { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, .. })) => return Ok(()),
+            configs => configs?,
+        };
+        let name = configs.into_iter().find(|it| it.name == dead_letters::TOPIC_NAME).and_then(|it| it.value);
+        let Some(name) = name.filter(|name| !name.trim().is_empty()) else { return Ok(()) };
+        let brokers = admin.describe_cluster().await?.nodes.iter().map(|node| node.id).collect();
+        let statuses = NodeStatuses::of(admin, brokers).await;
+        let fault = statuses.dead_letter_fault(&self.group.id).map(|fault| fault.kind.clone());
+        self.dead_letters = Some(DeadLetterTopic { name, fault });
+        Ok(())
+    }
+
     async fn add_ages(&mut self, admin: &Admin) -> Result<(), AdminError> {
         let lagging = self.partitions.iter().filter(|one| one.progress.lag > Some(0));
         let next = lagging.filter_map(|one| Some((one.partition.clone(), one.progress.next?)));
@@ -158,6 +187,7 @@ pub async fn describe_one_of_many(admin: &Admin, id: &str, may_hide_topics: bool
         let mut report = GroupReport { may_hide_topics, ..GroupReport::new(group, Some(offsets)) };
         report.check_exists()?;
         report.add_ranges(admin).await?;
+        report.add_dead_letter_topic(admin).await?;
         report.add_ages(admin).await?;
         report.add_transactions(admin).await?;
         Ok::<_, AdminError>(report)
@@ -194,5 +224,6 @@ pub async fn describe_briefly(admin: &Admin, id: &str) -> Result<(GroupReport, O
         report.check_exists()?;
     }
     let ends = report.add_ranges(admin).await;
-    Ok((report, error.or(ends.err())))
+    let dead_letters = report.add_dead_letter_topic(admin).await;
+    Ok((report, error.or(ends.err()).or(dead_letters.err())))
 }

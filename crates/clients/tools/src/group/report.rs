@@ -6,7 +6,10 @@ use health::{
     beyond_end::BeyondEnd,
     group_progress::{Activity, Progress},
 };
-use protocol::types::{Offset, Timestamp, TopicPartition};
+use protocol::{
+    status::DeadLetterFaultKind,
+    types::{Offset, Timestamp, TopicPartition},
+};
 use serde_json::{Value, json};
 use tools_common::{List, ToJson, human};
 
@@ -28,6 +31,16 @@ pub struct GroupReport {
     pub transactions: Vec<BlockingTransaction>,
     /// Whether ACLs may hide topics. Coordinators leave out the offsets in those.
     pub may_hide_topics: bool,
+    /// `None` if the group has no dead-letter topic, or if this user may not read its configs.
+    pub dead_letters: Option<DeadLetterTopic>,
+}
+
+/// Where a share group writes the records that it gives up.
+#[derive(Debug)]
+pub struct DeadLetterTopic {
+    pub name: String,
+    /// Why the group cannot write to it, if a broker reports that.
+    pub fault: Option<DeadLetterFaultKind>,
 }
 
 /// One partition of a [`GroupReport`].
@@ -72,6 +85,7 @@ impl GroupReport {
             let partitions = human::counted(count as i64, "partition");
             remarks.push(format!("Only transaction markers remain in {partitions}."));
         }
+        remarks.extend(self.remark_on_dead_letters());
         remarks.extend(self.remark_on_dropped());
         let new = self.progress().filter(|one| one.committed.is_none() && one.uncommitted != Some(0));
         let held = new.map(|one| one.uncommitted).collect::<Vec<_>>();
@@ -115,12 +129,26 @@ impl GroupReport {
         self.group.members.iter().filter(|member| member.assignment.contains(partition))
     }
 
+    fn remark_on_dead_letters(&self) -> Option<String> {
+        let DeadLetterTopic { name, fault } = self.dead_letters.as_ref()?;
+        Some(match fault {
+            None => format!("Failed records go to the dead-letter topic {name}."),
+            Some(DeadLetterFaultKind::Stalled { reason }) => {
+                format!("Failed records are waiting for the dead-letter topic {name}, because {reason}.")
+            }
+            Some(fault) => {
+                format!("Failed records are dropped: the dead-letter topic {name} is unusable, because {fault}.")
+            }
+        })
+    }
+
     fn remark_on_dropped(&self) -> Option<String> {
         let affected = || self.partitions.iter().filter(|one| one.progress.dropped > Some(0));
         let records = affected().filter_map(|one| one.progress.dropped).reduce(i64::saturating_add)?;
         let names = affected().take(LISTED_MAX).map(|one| one.partition.to_string()).collect::<Vec<_>>().join(", ");
         let more = if affected().count() > LISTED_MAX { " and other partitions" } else { "" };
-        Some(format!("{} reached the delivery limit in {names}{more}.", human::counted(records, "record")))
+        let what = if self.dead_letters.is_some() { "got no dead letter" } else { "reached the delivery limit" };
+        Some(format!("{} {what} in {names}{more}.", human::counted(records, "record")))
     }
 }
 
@@ -133,7 +161,7 @@ impl GroupReport {
 
 impl ToJson for GroupReport {
     fn to_json(&self) -> Value {
-        let Self { group, activity, last_commit, partitions, transactions, may_hide_topics } = self;
+        let Self { group, activity, last_commit, partitions, transactions, may_hide_topics, dead_letters } = self;
         let members = group.members.iter().map(|member| {
             json!({
                 "member_id": member.id,
@@ -178,6 +206,8 @@ impl ToJson for GroupReport {
             "rebalances": rebalances.collect::<Value>(),
             "offsets": offsets.collect::<Value>(),
             "open_transactions": is_known.then(|| transactions.to_json()),
+            "dead_letter_topic": dead_letters.as_ref().map(|topic| &topic.name),
+            "dead_letter_fault": dead_letters.as_ref().and_then(|topic| topic.fault.as_ref()).map(ToString::to_string),
             "topics_may_be_hidden": may_hide_topics,
             "may_be_incomplete": *may_hide_topics || self.may_lack_transactions(),
         })
