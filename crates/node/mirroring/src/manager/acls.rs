@@ -5,7 +5,10 @@ use std::{
     task::{Poll, ready},
 };
 
-use metadata::mirror::{MirrorConfig, Phase};
+use metadata::{
+    MetadataVersion,
+    mirror::{MirrorConfig, Phase},
+};
 use protocol::{
     messages::{
         create_acls::{AclCreation, CreateAclsRequest},
@@ -132,7 +135,13 @@ fn calls(
         operation: acl.operation,
         permission_type: acl.permission_type,
     });
-    let plan = plan::plan(&scope.mirror, &scope.mirrors, source, local);
+    let mut plan = plan::plan(&scope.mirror, &scope.mirrors, source, local);
+    // An older source stores such a grant but ignores it, and its ACLs do not show that.
+    let is_in_effect = cx.image.metadata_version() >= MetadataVersion::ACL_RANGES;
+    for grant in plan.new_grants.extract_if(.., |acl| is_in_effect && acl.has_range()) {
+        let detail = format!("the source may ignore its ACL that allows {}; create it by hand", grant.host);
+        scope.faults.push(fault_of(&grant.principal.to_text(), fault(MirrorFaultKind::Unsupported, detail)));
+    }
     for (principal, other) in &plan.contested {
         let detail = format!("the mirror {other} also copies this principal's ACLs, so neither changes them");
         scope.faults.push(fault_of(principal, fault(MirrorFaultKind::Unsupported, detail)));

@@ -36,6 +36,10 @@ impl Binding<'_> {
         self.permission_type != Permission::Allow.code()
     }
 
+    pub(super) fn has_range(&self) -> bool {
+        self.host.to_text().contains('/')
+    }
+
     fn denies_everyone(&self) -> bool {
         self.is_denial() && self.principal == EVERYONE
     }
