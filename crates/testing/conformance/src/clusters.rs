@@ -10,6 +10,7 @@ mod cleanup;
 mod cluster;
 mod disks;
 mod failover;
+mod migration;
 mod moves;
 mod network;
 mod repair;
@@ -28,7 +29,7 @@ use testkit::cluster::Quorum;
 
 use crate::{
     clients,
-    dependencies::{KAFKA, KAFKA_TIERS},
+    dependencies::{KAFKA, KAFKA_NEWEST, KAFKA_TIERS},
     report::{Outcome, Report, Skip},
 };
 
@@ -138,7 +139,11 @@ impl Options {
                 println!("skipped: its applications do not authenticate");
                 continue;
             }
-            if scenario == Scenario::Failover && self.tiers {
+            if scenario == Scenario::Migration && self.logins {
+                println!("skipped: it needs TLS and ACLs");
+                continue;
+            }
+            if matches!(scenario, Scenario::Failover | Scenario::Migration) && self.tiers {
                 println!("skipped: its topics are not tiered");
                 continue;
             }
@@ -151,7 +156,12 @@ impl Options {
     }
 
     pub(crate) fn run_scenario(&self, scenario: Scenario, home: &Path) -> Result<String> {
-        let kafka = if self.tiers { KAFKA_TIERS.kafka()? } else { KAFKA.kafka()? };
+        let is_migration = scenario == Scenario::Migration;
+        let kafka = match () {
+            () if is_migration => KAFKA_NEWEST.kafka()?,
+            () if self.tiers => KAFKA_TIERS.kafka()?,
+            () => KAFKA.kafka()?,
+        };
         if scenario == Scenario::Links && !self.inside {
             let status = network::run_inside("--inside")?;
             ensure!(status.success(), "in its network namespace: {status}");
@@ -172,12 +182,13 @@ impl Options {
             ensure!(fs::read(previous)? != fs::read(&milena)?, "--previous and --milena are the same binary");
         }
         let class_path = clients::compile_java(&kafka, home)?;
-        let entry = match (self.logins, self.tls) {
+        let entry = match (self.logins, self.tls || is_migration) {
             (false, false) => Entry::Open,
             (true, _) => Entry::Logins,
             (false, true) => Entry::Secured,
         };
-        let setup = Setup { quorum, is_tiered: self.tiers, entry, properties: &|_, _| String::new() };
+        let properties = if is_migration { migration::PROPERTIES } else { "" };
+        let setup = Setup { quorum, is_tiered: self.tiers, entry, properties: &|_, _| properties.to_owned() };
         let mut disks = None;
         if scenario == Scenario::Power {
             let places = cluster::homes(home).map(|home| home.join("data"));

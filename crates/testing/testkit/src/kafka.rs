@@ -17,6 +17,8 @@ mod class_archive;
 
 /// The release that we compare Milena with.
 pub const VERSION: &str = "4.3.1";
+/// The newest release, whose messages, configs and feature levels Milena has.
+pub const NEWEST: &str = "4.4.0";
 /// The last release before 4.0, and the oldest whose directories Milena can use.
 pub const BEFORE_4: &str = "3.9.2";
 
@@ -108,7 +110,7 @@ impl Kafka {
         Kafka::fetch_release(VERSION)
     }
 
-    /// Downloads another release: [`VERSION`] or [`BEFORE_4`].
+    /// Downloads another release: [`VERSION`], [`NEWEST`] or [`BEFORE_4`].
     ///
     /// # Errors
     /// Fails if Maven cannot run or cannot download.

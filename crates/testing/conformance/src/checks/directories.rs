@@ -16,7 +16,7 @@ use testkit::{
 use super::Context;
 use crate::{
     checks::dump_log,
-    dependencies::{KAFKA, KAFKA_3},
+    dependencies::{KAFKA, KAFKA_3, KAFKA_NEWEST},
 };
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -25,8 +25,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 const TURNS: [[bool; 2]; 4] = [[false, false], [true, true], [false, true], [true, false]];
 
 pub fn run(cx: &mut Context) -> Result<()> {
-    let (latest, class_path) = (KAFKA.kafka()?, cx.java_clients()?);
-    for kafka in [latest.clone(), KAFKA_3.kafka()?] {
+    let (latest, class_path) = (KAFKA_NEWEST.kafka()?, cx.java_clients()?);
+    for kafka in [latest.clone(), KAFKA.kafka()?, KAFKA_3.kafka()?] {
         let release = kafka.version();
         let result = take_turns(&class_path, kafka, &latest, cx.product()?, &cx.home.join(release));
         cx.record(&format!("to and from {release}"), result);
@@ -34,8 +34,8 @@ pub fn run(cx: &mut Context) -> Result<()> {
     Ok(())
 }
 
-/// Lets `kafka` and `milena` take turns on a directory that `kafka` formats in `home`. The client and the tools of the
-/// release `latest` check the result. Returns how much they compared.
+/// Lets `kafka` and `milena` take turns on a directory that `kafka` formats in `home`. The tools of the release
+/// `latest` check the result. Returns how much they compared.
 fn take_turns(class_path: &str, kafka: Kafka, latest: &Kafka, milena: Product, home: &Path) -> Result<String> {
     let node_is_latest = kafka.version() == latest.version();
     let kafka = Product::Kafka(kafka);
@@ -52,7 +52,7 @@ fn take_turns(class_path: &str, kafka: Kafka, latest: &Kafka, milena: Product, h
         .env("BOOTSTRAP", node.address());
     let mut clients = Background::start(&mut java)?;
     let mut turn = 0;
-    // The older release meets each kind of end once.
+    // The older releases meet each kind of end once.
     for ends in if node_is_latest { &TURNS[..] } else { &TURNS[..2] } {
         for (product, is_killed) in [&kafka, &milena].into_iter().zip(*ends) {
             let is_kafka = matches!(product, Product::Kafka(_));

@@ -47,7 +47,7 @@ group.initial.rebalance.delay.ms=0
 ";
 
 /// The login of clients where they have to be secret.
-const SCRAM: Login = Login { mechanism: "SCRAM-SHA-512", ..logins::CLIENT };
+pub(super) const SCRAM: Login = Login { mechanism: "SCRAM-SHA-512", ..logins::CLIENT };
 
 /// Which broker a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -303,9 +303,15 @@ impl Cluster {
 
     /// What one of Apache Kafka's programs prints about this cluster.
     pub(super) fn tool(&self, name: &str, words: &[&str]) -> Result<String> {
+        let output = process::run(self.tool_command(name).args(words), "", NODE_TIMEOUT)?;
+        output.success().with_context(|| format!("{name} {}", words.join(" ")))
+    }
+
+    /// One of Apache Kafka's programs, connected to this cluster.
+    pub(super) fn tool_command(&self, name: &str) -> Command {
         let mut program = self.kafka.program(name);
-        program.args(["--bootstrap-server", &self.bootstrap()]).args(self.command_config()).args(words);
-        process::run(&mut program, "", NODE_TIMEOUT)?.success().with_context(|| format!("{name} {}", words.join(" ")))
+        program.args(["--bootstrap-server", &self.bootstrap()]).args(self.command_config());
+        program
     }
 
     /// With these words, commands of both products log in.
@@ -320,7 +326,15 @@ impl Cluster {
         command
     }
 
-    /// What that [command](Self::command) prints.
+    /// The same with the credentials of the clients, which are not super users.
+    pub(super) fn client_command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(&self.milena);
+        command.args(arguments.split(' ')).args(["--bootstrap-server", &self.bootstrap()]);
+        command.args(self.client_file.iter().flat_map(|file| [OsStr::new("--command-config"), file.as_os_str()]));
+        command
+    }
+
+    /// What a [command](Self::command) prints.
     pub(super) fn cli(&self, arguments: &str, input: &str) -> Result<String> {
         process::run(&mut self.command(arguments), input, NODE_TIMEOUT)?.success()
     }

@@ -11,6 +11,7 @@ use super::{
     cleanup::Cleanup,
     cluster::{Cluster, Kind},
     disks::Disks,
+    migration::Migration,
 };
 use crate::checks::numbers::Numbers;
 
@@ -46,6 +47,8 @@ pub enum Scenario {
     Among,
     /// Apache Kafka's three nodes become Milena's, one after the other, on their own directories, and go back
     Takeover,
+    /// The same with the newest Apache Kafka and its default feature levels, TLS, ACLs and a dead-letter queue
+    Migration,
     /// A rolling upgrade from the binary of --previous, with kills while the versions are mixed, and a rollback
     Upgrade,
     /// Milena alone: three kinds of clients read, transform and write exactly once, in a chain, while nodes and clients
@@ -67,6 +70,7 @@ impl fmt::Display for Scenario {
             Scenario::Beside => "beside",
             Scenario::Among => "among",
             Scenario::Takeover => "takeover",
+            Scenario::Migration => "migration",
             Scenario::Upgrade => "upgrade",
             Scenario::Chain => "chain",
             Scenario::Repair => "repair",
@@ -100,6 +104,7 @@ impl Scenario {
         Scenario::Beside,
         Scenario::Among,
         Scenario::Takeover,
+        Scenario::Migration,
         Scenario::Chain,
         Scenario::Repair,
         Scenario::Failover,
@@ -116,7 +121,7 @@ impl Scenario {
             | Scenario::Failover => [Kind::Milena; 3],
             Scenario::Beside => [Kind::Kafka, Kind::Milena, Kind::Kafka],
             Scenario::Among => [Kind::Milena, Kind::Kafka, Kind::Milena],
-            Scenario::Takeover => [Kind::Kafka; 3],
+            Scenario::Takeover | Scenario::Migration => [Kind::Kafka; 3],
             Scenario::Upgrade => [Kind::Previous; 3],
         }
     }
@@ -143,6 +148,7 @@ impl Scenario {
             Scenario::Moves => play(cluster, programs, &SPARE, |stage| stage.moves(programs.home)),
             Scenario::Beside | Scenario::Among => play(cluster, programs, &[], Stage::mixture),
             Scenario::Takeover => play(cluster, programs, &[], Stage::takeover),
+            Scenario::Migration => play(cluster, programs, &[], Stage::migration),
             Scenario::Upgrade => play(cluster, programs, &[], Stage::upgrade),
             Scenario::Chain => chain::play(cluster, programs, Duration::from_secs(60 * length.minutes)),
             Scenario::Repair | Scenario::Failover => unreachable!("{self} formats its own clusters"),
@@ -260,6 +266,18 @@ impl Stage {
     fn takeover(&mut self) -> Result<()> {
         for kind in [Kind::Milena, Kind::Kafka] {
             (0..3).try_for_each(|place| self.happens(Event::Become(kind), place))?;
+        }
+        Ok(())
+    }
+
+    fn migration(&mut self) -> Result<()> {
+        let mut migration = Migration::create(&self.cluster)?;
+        migration.round(&self.cluster)?;
+        for kind in [Kind::Milena, Kind::Kafka] {
+            for place in 0..3 {
+                self.happens(Event::Become(kind), place)?;
+                migration.round(&self.cluster)?;
+            }
         }
         Ok(())
     }

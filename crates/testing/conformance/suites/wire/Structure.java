@@ -36,7 +36,7 @@ final class Structure {
         ours.forEach((name, message) -> {
             Definitions.Definition definition = kafka.get(name);
             if (definition == null) {
-                differ(name, "Kafka 4.3.1 does not have it");
+                differ(name, "Kafka does not have it");
             } else {
                 message(definition, message);
             }
@@ -115,7 +115,7 @@ final class Structure {
         ours.values().stream().filter(field -> field.path("tag").asInt(-1) < 0).forEach(field -> mine.add(field.get("name").asText()));
         for (String name : ours.keySet()) {
             if (!order.contains(name)) {
-                differ(place + "." + name, "Kafka 4.3.1 does not have it at version " + version);
+                differ(place + "." + name, "Kafka does not have it at version " + version);
                 mine.remove(name);
             }
         }
