@@ -473,7 +473,7 @@ fn a_node_may_stop_to_correct_a_host_that_its_certificate_lacks() {
 }
 
 #[test]
-fn the_stores_of_the_file_count_while_dynamic_configs_replace_them() {
+fn a_stale_keystore_in_the_file_is_harmless_while_dynamic_configs_override_it() {
     let mut site = Site::new(in_days(900));
     site.start_two();
     let newer = site.path("newer.pem");
@@ -484,8 +484,37 @@ fn the_stores_of_the_file_count_while_dynamic_configs_replace_them() {
         assert!(output.status.success(), "{}", said(&output));
     }
     fs::remove_file(site.store(1)).unwrap();
-    refuses_restart_soon(&site, 1, &["server.properties", &site.store(1), "copies of the stores in use"]);
-    fs::copy(newer, site.store(1)).unwrap();
+    site.restart(1);
+    site.cluster.node_mut(1).kill().unwrap();
+    assert!(!site.check(1).contains("cannot use TLS"), "{}", site.check(1));
+
+    fs::rename(&newer, site.path("elsewhere.pem")).unwrap();
+    assert!(site.check(1).contains("cannot use TLS"), "{}", site.check(1));
+    site.certify(1, in_days(400));
+    assert!(site.check(1).contains("the listener would stay closed"), "{}", site.check(1));
+    fs::rename(site.path("elsewhere.pem"), &newer).unwrap();
+    site.start(1);
+    eventually(|| site.run("topic create refunds -r 1 --if-not-exists").status.success().then_some(()));
+}
+
+#[test]
+fn no_node_may_stop_while_a_reference_in_its_file_cannot_be_resolved() {
+    let mut site = Site::new(in_days(900));
+    site.start_two();
+    site.cluster.node_mut(1).stop().unwrap();
+    let dir = site.dir.path().display().to_string();
+    site.write("location", &site.store(1));
+    let provider = format!(
+        "\nconfig.providers=dir\n\
+         config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
+         config.providers.dir.param.allowed.paths={dir}\nssl.keystore.location=${{dir:{dir}:location}}\n"
+    );
+    fs::write(site.config(1), fs::read_to_string(site.config(1)).unwrap() + &provider).unwrap();
+    site.start(1);
+    eventually(|| site.run("topic create orders -r 1 --if-not-exists").status.success().then_some(()));
+    fs::remove_file(site.path("location")).unwrap();
+    refuses_restart_soon(&site, 1, &["cannot be resolved", "ssl.keystore.location"]);
+    site.write("location", &site.store(1));
     site.restart(1);
 }
 

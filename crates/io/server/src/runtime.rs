@@ -323,7 +323,7 @@ impl Server {
     ) -> Result<Self, StartError> {
         let clock = Clock::start();
         config.machine = machine::detect();
-        let certificates = Arc::new(Certificates::read(&config)?);
+        let certificates = Arc::new(Certificates::read(&config, || reconfiguration::stored_configs(&config))?);
         if config.remote_storage.is_some() {
             config.remote_cache_bytes = stores::cache_bytes(&config);
         }

@@ -641,7 +641,7 @@ impl QuorumController {
         let mut locked = self.lock_active();
         let Some(active) = &mut *locked else {
             drop(locked);
-            let committed = self.quorum.committed_since(metadata_cache, high_watermark)?;
+            let committed = self.quorum.committed_since(metadata_cache, high_watermark, self.unstable_features)?;
             return Ok((committed.into_iter().collect(), Vec::new()));
         };
         active.committed = active.committed.max(high_watermark);

@@ -26,6 +26,6 @@ pub use metadata_log::{
     contacts::Contact,
     load_quorum,
     messages::RequestOrigin,
-    replay_batch,
+    replay_batch, stored_broker_configs,
     voters::{AddVoterError, VoterProbe},
 };

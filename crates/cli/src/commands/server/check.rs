@@ -37,7 +37,9 @@ pub(super) fn run(command: &Server, path: &Path, needs: &mut Needs) -> Result<()
             for obstacle in runtime::obstacles(config) {
                 match obstacle {
                     Obstacle::Running { .. } => found.notes.push(obstacle.to_string()),
-                    Obstacle::Offline(_) | Obstacle::Expiring(_) => found.warnings.push(obstacle.to_string()),
+                    Obstacle::Offline(_) | Obstacle::Expiring(_) | Obstacle::ClosedListener(_) => {
+                        found.warnings.push(obstacle.to_string())
+                    }
                     Obstacle::Start(error) if error.is_not_formatted() => {
                         let hint = format_hint(path, config);
                         found.errors.push(format!("{error}{}", hint.replace('\n', "\n         ")));

@@ -188,7 +188,9 @@ fn add_obstacles(config: &ServerConfig, names: &Names, found: &mut Findings) {
         match obstacle {
             Obstacle::Running { dir, process } => found.notes.push(format!("process {process} is using {dir}")),
             Obstacle::Offline(storage::LogDirError::NotFormatted { .. }) => {}
-            Obstacle::Offline(_) | Obstacle::Expiring(_) => found.warnings.push(obstacle.to_string()),
+            Obstacle::Offline(_) | Obstacle::Expiring(_) | Obstacle::ClosedListener(_) => {
+                found.warnings.push(obstacle.to_string())
+            }
             Obstacle::Start(error) if error.is_not_formatted() => {}
             Obstacle::Start(error) => found.errors.push(in_words(&error, names, config)),
         }

@@ -13,6 +13,7 @@
 //! Source: Kafka `SslFactory`, `DynamicBrokerConfig`.
 
 use std::{
+    cell::LazyCell,
     fmt,
     path::Path,
     sync::{
@@ -197,17 +198,19 @@ pub struct Certificates {
     pub(super) of: SortedMap<Box<str>, Mutex<Kept>>,
     /// How often a listener has got other lists of revoked certificates. It grows after they are in use.
     lists_changed: AtomicU64,
-    /// A clock that began with the last complete look at the files, and the fault of stores that only a start reads.
+    /// A clock that began with the last complete check of the files, and the fault of `server.properties`.
     pub(super) looked: Mutex<Option<(Clock, Option<Verdict>)>>,
     file: OnceLock<ConfigFile>,
 }
 
 impl Certificates {
-    /// Reads the certificates that the file names, for all listeners that use TLS.
+    /// Reads the certificates that the file names, for all listeners that use TLS. If a listener cannot use them, it
+    /// takes those of the `stored` dynamic configs, because a rotation to a new path leaves the file out of date.
     ///
     /// # Errors
     /// A store cannot be used, or other nodes would not accept this node's certificate.
-    pub fn read(config: &ServerConfig) -> Result<Self, CertificateError> {
+    pub fn read(config: &ServerConfig, stored: impl FnOnce() -> Option<Resolved>) -> Result<Self, CertificateError> {
+        let stored = LazyCell::new(stored);
         let own = config.listeners.iter().chain(&config.controller_listeners);
         let own = own.map(|listener| (listener.name.as_str(), listener.protocol.has_tls(), true));
         let controllers = (config.controller_listener_name.as_str(), config.controller_protocol.has_tls(), false);
@@ -219,7 +222,8 @@ impl Certificates {
             if !of.contains_key(name) {
                 let ssl = config.ssl(layers, name).map_err(Reason::Config);
                 let kept = ssl.and_then(|ssl| Kept::read(config, &Overrides::new(), ssl, name, is_own));
-                let kept = kept.map_err(|reason| {
+                let overridden = || Kept::of_configs(config, stored.as_ref()?, name, is_own).ok();
+                let kept = kept.or_else(|reason| overridden().ok_or(reason)).map_err(|reason| {
                     let reason = if has_references(config, name) { reason.without_values() } else { reason };
                     CertificateError { listener: name.to_owned(), reason }
                 })?;
@@ -413,9 +417,8 @@ impl Certificates {
                 }
             }
         }
-        let of_file = self.fault_of_file(node);
         let is_current = self.is_empty() || !self.file.get().is_some_and(ConfigFile::has_changed);
-        *self.looked.lock() = is_current.then_some((began, of_file));
+        *self.looked.lock() = is_current.then(|| (began, Verdict::of_references(configs)));
     }
 
     /// Reads the revoked certificates of a listener again, if their file has changed.
@@ -488,8 +491,7 @@ impl Kept {
         listener: &str,
         how: Renew,
     ) -> Result<Self, CertificateError> {
-        let (dynamic, is_own) = (configs.written().per_broker, self.acceptor.is_some());
-        let new = ssl(node, configs, listener).and_then(|ssl| Self::read(node, dynamic, ssl, listener, is_own));
+        let new = Self::of_configs(node, configs, listener, self.acceptor.is_some());
         let is_in_use = how == Renew::Running && !self.is_closed;
         let new = new.map(|new| if is_in_use { new.compared_with(self, node, listener) } else { new });
         new.and_then(|new| if is_in_use { new.after(self, node, listener) } else { Ok(new) }).map_err(|reason| {
@@ -499,11 +501,15 @@ impl Kept {
         })
     }
 
+    fn of_configs(node: &ServerConfig, configs: &Resolved, listener: &str, is_own: bool) -> Result<Self, Reason> {
+        Self::read(node, configs.written().per_broker, ssl(node, configs, listener)?, listener, is_own)
+    }
+
     fn why_closed(&self) -> Option<String> {
         self.is_closed.then(|| self.refused.clone().unwrap_or_default())
     }
 
-    pub(super) fn read(
+    fn read(
         config: &ServerConfig,
         dynamic: &Overrides,
         ssl: SslConfig,
@@ -688,7 +694,7 @@ mod tests {
     #[test]
     fn a_new_certificate_counts_only_if_it_works_and_has_the_old_names() {
         let mut home = Home::new("");
-        let certificates = Certificates::read(&home.config).unwrap();
+        let certificates = Certificates::read(&home.config, || None).unwrap();
         assert!(
             certificates.server_configs("CONTROLLER").is_none() && certificates.server_configs(HTTP).is_none(),
             "they do not use TLS"
@@ -707,7 +713,7 @@ mod tests {
     #[test]
     fn a_store_that_could_not_be_used_at_first_is_tried_again() {
         let mut home = Home::new("");
-        let certificates = Certificates::read(&home.config).unwrap();
+        let certificates = Certificates::read(&home.config, || None).unwrap();
         home.certify(&["one.example"]);
         let path = home.dir.path().join("node.pem");
         let whole = std::fs::read_to_string(&path).unwrap();
@@ -723,7 +729,7 @@ mod tests {
     #[test]
     fn a_node_keeps_a_certificate_that_others_trust_until_they_trust_the_new_one() {
         let mut home = Home::new("");
-        let certificates = Certificates::read(&home.config).unwrap();
+        let certificates = Certificates::read(&home.config, || None).unwrap();
         let old = std::mem::replace(&mut home.ca, Ca::new());
         let new = home.ca.1.clone();
         home.write("ca.pem", &new);
@@ -745,7 +751,7 @@ mod tests {
         let own = format!("listener.name.http.ssl.keystore.location={}\n", other.path().display());
         let home = Home::new(&format!("{own}ssl.client.auth=required\n"));
         std::fs::copy(home.dir.path().join("node.pem"), other.path()).unwrap();
-        assert!(Certificates::read(&home.config).unwrap().server_configs(HTTP).is_some());
+        assert!(Certificates::read(&home.config, || None).unwrap().server_configs(HTTP).is_some());
         let asks = |listener| home.config.ssl(BrokerLayers::of_file(&home.config.file), listener).unwrap().client_auth;
         assert_ne!(asks("SSL"), asks(HTTP), "Prometheus has no certificate");
     }
@@ -754,7 +760,7 @@ mod tests {
     fn other_names_have_to_be_allowed() {
         for config in ["ssl.allow.san.changes", "listener.name.ssl.ssl.allow.san.changes"] {
             let mut home = Home::new(&format!("{config}=true\n"));
-            let certificates = Certificates::read(&home.config).unwrap();
+            let certificates = Certificates::read(&home.config, || None).unwrap();
             home.certify(&["two.example"]);
             assert!(home.is_renewed(&certificates), "{config}");
         }

@@ -10,14 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use metadata::config::{
-    BrokerLayers, Overrides, ServerConfig,
-    properties::Properties,
-    providers::is_of_tls,
-    resolved::{Resolved, is_for},
-    server::SecurityProtocol,
-    table,
-};
+use metadata::config::{ServerConfig, properties::Properties, resolved::Resolved, server::SecurityProtocol};
 use protocol::status::{KeyStoreCheck, KeyStoreFault, PendingCertificate, first_expiry};
 use security::ssl::{CRL, ClientAuth, SslConfig};
 use tls::{Acceptor, Connector};
@@ -31,6 +24,17 @@ pub(super) enum Verdict {
     Fault(KeyStoreFault),
     /// It depends on something that the running node cannot see.
     Unknown,
+}
+
+impl Verdict {
+    /// A start resolves every reference in the file, even where a dynamic config overrides it.
+    pub(super) fn of_references(configs: &Resolved) -> Option<Self> {
+        let config = configs.unresolved().iter().find(|config| config.is_in_file)?;
+        Some(Self::Fault(KeyStoreFault {
+            reason: format!("a config provider reference in server.properties cannot be resolved: {config}"),
+            remedy: format!("restore the value that {} refers to", config.name),
+        }))
+    }
 }
 
 impl Certificates {
@@ -48,31 +52,6 @@ impl Certificates {
             Some(PendingCertificate { listener: name.to_string(), expires_ms: kept.lock().pending_end? })
         });
         Some(KeyStoreCheck { age_ms: began.mono().0.div_ceil(1_000_000), fault, pending: pending.collect() })
-    }
-
-    /// A start reads the stores that the file names, even where dynamic configs replace them.
-    pub(super) fn fault_of_file(&self, node: &ServerConfig) -> Option<Verdict> {
-        // A start would resolve references again, so a failure with their old values proves nothing.
-        let is_resolved = |listener: &str| {
-            let mut names = node.references.written.keys();
-            names.any(|name| is_for(name, listener) && table::find_broker(name).is_some_and(is_of_tls))
-        };
-        self.of.iter().find_map(|(listener, kept)| {
-            let Kept { config, acceptor, .. } = kept.lock().clone();
-            let ssl = node.ssl(BrokerLayers::of_file(&node.file), listener).ok().filter(|ssl| *ssl != config)?;
-            let reason = Kept::read(node, &Overrides::new(), ssl, listener, acceptor.is_some()).err()?;
-            if is_resolved(listener) {
-                return Some(Verdict::Unknown);
-            }
-            let error = CertificateError { listener: listener.to_string(), reason };
-            Some(Verdict::Fault(KeyStoreFault {
-                reason: format!(
-                    "at startup, the node first loads the keystore and truststore specified in \
-                     server.properties, with which {error}"
-                ),
-                remedy: "replace those stores with valid ones, such as copies of the stores in use".to_owned(),
-            }))
-        })
     }
 }
 

@@ -5,10 +5,13 @@ use std::path::Path;
 use metadata::config::ServerConfig;
 use storage::{LogDirError, OsDisk, log_dir};
 
-use super::StartError;
+use super::{StartError, reconfiguration::stored_configs};
 use broker::node::OpenError;
 
-use crate::net::{Listener, certificates::Certificates};
+use crate::net::{
+    Listener,
+    certificates::{Certificates, Renew},
+};
 
 /// Something that would keep a node from starting.
 #[derive(Debug, thiserror::Error)]
@@ -28,13 +31,16 @@ pub enum Obstacle {
     /// A certificate that has expired or soon will, in words. The node would start with it.
     #[error("{0}")]
     Expiring(String),
+    /// Why a listener cannot use the stores in its dynamic configs. The node would start without that listener.
+    #[error("{0}; the listener would stay closed until its dynamic configs are valid")]
+    ClosedListener(String),
     /// The error with which the start would fail.
     #[error("{0}")]
     Start(StartError),
 }
 
 /// Checks what can be checked without a start: `meta.properties` in the log directories, their locks, the certificates,
-/// and the ports. Only a real start reads the metadata log.
+/// and the ports. Only a real start opens the metadata log.
 #[must_use]
 pub fn obstacles(config: &ServerConfig) -> Vec<Obstacle> {
     let obstacle = |(path, error)| match replica_manager::is_only_offline(config, path, &error) {
@@ -43,8 +49,12 @@ pub fn obstacles(config: &ServerConfig) -> Vec<Obstacle> {
     };
     let mut found: Vec<_> = replica_manager::examine_log_dirs(&OsDisk, config).1.into_iter().map(obstacle).collect();
     found.extend(super::Disks::new(config).err().map(|error| Obstacle::Start(error.into())));
-    match Certificates::read(config) {
+    match Certificates::read(config, || stored_configs(config)) {
         Ok(certificates) => {
+            if let Some(stored) = (!certificates.is_empty()).then(|| stored_configs(config)).flatten() {
+                certificates.renew(config, &stored, |_| Some(Renew::Starting));
+                found.extend(certificates.why_closed().map(Obstacle::ClosedListener));
+            }
             let now = super::Clock::start().now().wall.0;
             let due = certificates.reports().into_iter().filter(|report| report.is_due(now));
             found.extend(due.map(|report| Obstacle::Expiring(report.sentence(now))));

@@ -24,6 +24,7 @@ use metadata::config::{
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 use providers::Providers;
+use storage::OsDisk;
 use tokio::sync::Notify;
 
 use super::Clock;
@@ -55,6 +56,14 @@ impl Driver for Files {
     fn wake(&self) {
         self.changed.notify_one();
     }
+}
+
+/// The dynamic configs in the metadata log of a node that has not started; `None` if the log cannot be read.
+pub(super) fn stored_configs(config: &ServerConfig) -> Option<Resolved> {
+    let stored = quorum::stored_broker_configs(&OsDisk, config).ok()?;
+    let providers = Providers::new(&config.references.providers).ok()?;
+    let resolver = |text: &str| providers.resolve(text).map_err(|error| error.to_string());
+    Some(Resolved::new(config, stored.broker_layers(config.node_id, &config.file), None, &resolver))
 }
 
 /// See the [module](self).

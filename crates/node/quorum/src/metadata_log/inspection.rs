@@ -18,12 +18,12 @@ use storage::{Checkpoint, LogDir, disk::Disk, files, log_dir::RawTail};
 
 use super::{
     LoadError,
-    levels::Levels,
     load::{
         QUORUM_STATE_BYTES_MAX, SNAPSHOT_BYTES_MAX, list_snapshots, partition, read_snapshot, replay_batch,
         static_voters,
     },
     marks::{self, read_optional},
+    outline::Outline,
     static_voters::Configured,
     sync_mark,
 };
@@ -139,9 +139,9 @@ impl Inspection {
             }
             read => read?,
         };
-        let mut levels = Levels::of(&snapshot.1);
-        levels.read_log(&tail.bytes[..len], from.1);
-        levels.or_bootstrap(if config.roles.controller { &bootstrap } else { &[] }).check(config)?;
+        let mut outline = Outline::of(&snapshot.1);
+        outline.read_log(&tail.bytes[..len], from.1);
+        outline.or_bootstrap(if config.roles.controller { &bootstrap } else { &[] }).check(config)?;
         let is_restored = bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_)));
         let trace = if control.next_offset() == Offset::ZERO { trace(is_restored) } else { None };
         state.had_metadata = trace.is_some();

@@ -12,6 +12,7 @@ use std::{
 use metadata::{
     Delta, Image, MetadataRecord,
     config::{ResourceType, ServerConfig},
+    controller::features,
     image::{Loader, ReplayError},
     topic_name::CLUSTER_METADATA,
 };
@@ -34,8 +35,8 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, levels,
-    marks, messages::LocalReplica, sync_mark::SyncMarkFile,
+    AppendFailed, LoadError, Quorum, Replica, addresses::Fallback, checks::Checked, inspection::Inspection, marks,
+    messages::LocalReplica, outline, sync_mark::SyncMarkFile,
 };
 
 const LOG_TARGET: &str = "milena_broker::quorum::load";
@@ -402,7 +403,7 @@ pub(super) fn read_snapshot(
     });
     // The formatter's levels count only if this node founds the cluster.
     if id != SnapshotId::BOOTSTRAP {
-        levels::check_known(&image.features)?;
+        outline::check_known(&image.features)?;
     }
     replayed?;
     Ok((
@@ -416,11 +417,12 @@ impl Quorum {
     /// new.
     ///
     /// # Errors
-    /// The log cannot be read, or has an invalid record.
+    /// The log cannot be read, or has an invalid record or an unsupported feature level.
     pub(crate) fn committed_since(
         &self,
         metadata_cache: &MetadataCache,
         high_watermark: Offset,
+        unstable_features: bool,
     ) -> Result<Option<CommittedMetadata>, LoadError> {
         let (mark, image) = metadata_cache.latest();
         if high_watermark <= mark.end {
@@ -461,7 +463,7 @@ impl Quorum {
             Ok(())
         });
         if delta.features_changed {
-            levels::check_known(&loader.image().features)?;
+            features::check(&loader.image().features, unstable_features).map_err(LoadError::Level)?;
         }
         replayed?;
         // The next call reads the open transaction again from its beginning.

@@ -38,6 +38,8 @@ pub struct Unresolved {
     pub name: String,
     /// Whether it keeps the value that it had before.
     pub is_kept: bool,
+    /// Whether it is in the node's file, so that the node could not start now.
+    pub is_in_file: bool,
     reason: String,
 }
 
@@ -60,20 +62,21 @@ impl Resolved {
         let is_unclosed = |text: &str| unclosed_provider(text).is_some_and(is_provider);
         let mut unresolved = Vec::new();
         for (layer, texts) in written.iter().chain([&node.references.written]).enumerate() {
-            let is_file = layer == written.len();
+            let is_in_file = layer == written.len();
             for (name, text) in texts.iter().filter(|(_, text)| has_reference(text) || is_unclosed(text)) {
-                let def = table::find_broker(name).filter(|_| is_file || !node.ignores_dynamic(name));
+                let def = table::find_broker(name).filter(|_| is_in_file || !node.ignores_dynamic(name));
                 let Some(def) = def else { continue };
-                let mut fail = |reason, is_kept| unresolved.push(Unresolved { name: name.clone(), is_kept, reason });
+                let mut fail =
+                    |reason, is_kept| unresolved.push(Unresolved { name: name.clone(), is_kept, is_in_file, reason });
                 if !is_of_security(def) {
-                    if !is_file {
+                    if !is_in_file {
                         fail(ONLY_SECURITY.to_owned(), false);
                     }
                     continue;
                 }
                 match resolver(text).and_then(|value| checked(node, def, name, value)) {
                     Ok(value) => _ = values[layer].insert(name.clone(), value),
-                    Err(reason) if is_file => fail(reason, true),
+                    Err(reason) if is_in_file => fail(reason, true),
                     Err(reason) => {
                         let kept = last.and_then(|last| last.value_of(layer, name, text));
                         fail(reason, kept.is_some());

@@ -1,12 +1,22 @@
-//! Rejects a metadata log whose feature levels this version does not support, before any other record is misread.
+//! The feature levels and broker configs in a node's metadata log, which decide whether the node can start.
+//!
+//! They are read without opening the log, and before any record of a newer version can be misread.
 
 use std::path::Path;
 
-use metadata::{Delta, Image, MetadataRecord, config::ServerConfig, controller::features, image::FeaturesImage};
+use metadata::{
+    Delta, Image, MetadataRecord,
+    config::{ResourceType, ServerConfig},
+    controller::features,
+    image::{ConfigsImage, FeaturesImage},
+};
 use protocol::{
     codec::{Message, Reader},
     records::next_batch,
-    stored::{metadata::FeatureLevelRecord, read_metadata_frame},
+    stored::{
+        metadata::{ConfigRecord, FeatureLevelRecord},
+        read_metadata_frame,
+    },
     types::Offset,
 };
 use raft::{Snapshot, SnapshotId, format::BOOTSTRAP_FILE};
@@ -18,25 +28,31 @@ use super::{
     marks::read_optional,
 };
 
-/// Follows only the feature levels through the records, so that it gets past those of unknown kinds.
+/// Decodes only the records that it needs, so that it gets past those of unknown kinds.
 #[derive(Default)]
-pub(super) struct Levels(Image);
+pub(super) struct Outline(Image);
 
-impl Levels {
+impl Outline {
     pub(super) fn of(image: &Image) -> Self {
         Self(Image { features: image.features.clone(), ..Image::default() })
     }
 
     fn read_value(&mut self, value: &[u8]) {
         let frame = read_metadata_frame(&mut Reader::new(value));
-        if frame.is_ok_and(|frame| frame.key == FeatureLevelRecord::KEY) {
+        if frame.is_ok_and(|frame| [FeatureLevelRecord::KEY, ConfigRecord::KEY].contains(&frame.key)) {
             MetadataRecord::decode(value).into_iter().for_each(|record| self.replay(record));
         }
     }
 
     fn replay(&mut self, record: MetadataRecord) {
-        if matches!(record, MetadataRecord::FeatureLevel(_)) {
-            self.0.replay(record, &mut Delta::default()).expect("any level can be replayed");
+        let is_needed = match &record {
+            MetadataRecord::FeatureLevel(_) => true,
+            MetadataRecord::Config(config) => config.resource_type == ResourceType::Broker.code(),
+            _ => false,
+        };
+        if is_needed {
+            // Opening the log reports invalid records.
+            _ = self.0.replay(record, &mut Delta::default());
         }
     }
 
@@ -80,25 +96,37 @@ pub(super) fn check_known(levels: &FeaturesImage) -> Result<(), LoadError> {
 /// # Errors
 /// [`LoadError::Level`], or a file cannot be read.
 pub fn check_levels(disk: &dyn Disk, config: &ServerConfig) -> Result<(), LoadError> {
+    read_outline(disk, config)?.check(config)
+}
+
+/// The dynamic broker configs in a node's files, including uncommitted ones. Skips whatever is corrupt.
+///
+/// # Errors
+/// A file cannot be read.
+pub fn stored_broker_configs(disk: &dyn Disk, config: &ServerConfig) -> Result<ConfigsImage, LoadError> {
+    Ok(read_outline(disk, config)?.0.configs)
+}
+
+fn read_outline(disk: &dyn Disk, config: &ServerConfig) -> Result<Outline, LoadError> {
     let root = Path::new(&config.metadata_log_dir);
-    let (dir, mut levels) = (root.join(partition().to_string()), Levels::default());
+    let (dir, mut outline) = (root.join(partition().to_string()), Outline::default());
     let snapshot = list_snapshots(disk, &dir)?.pop();
     let from = snapshot.map_or(Offset::ZERO, |id| id.end_offset);
     let read = |path: &Path| read_optional(disk, path, SNAPSHOT_BYTES_MAX).map(Option::unwrap_or_default);
     if let Some(id) = snapshot.filter(|id| *id != SnapshotId::BOOTSTRAP) {
-        levels.read_snapshot(&salvage_file(disk, &dir.join(id.file_name()), SNAPSHOT_BYTES_MAX)?);
+        outline.read_snapshot(&salvage_file(disk, &dir.join(id.file_name()), SNAPSHOT_BYTES_MAX)?);
     }
     let entries = disk.list(&dir).or_else(|error| if error.is_missing() { Ok(Vec::new()) } else { Err(error) })?;
     let mut segments: Vec<_> = entries.into_iter().map(|entry| entry.name).filter(|it| it.ends_with(".log")).collect();
     segments.sort_unstable();
     let covered = segments.partition_point(|name| *name <= format!("{:020}.log", from.0)).saturating_sub(1);
     for name in &segments[covered..] {
-        levels.read_log(&read(&dir.join(name))?, from);
+        outline.read_log(&read(&dir.join(name))?, from);
     }
     for bootstrap in [dir.join(SnapshotId::BOOTSTRAP.file_name()), root.join(BOOTSTRAP_FILE)] {
-        if config.roles.controller && levels.0.features.metadata_version.is_none() {
-            levels.read_snapshot(&read(&bootstrap)?);
+        if config.roles.controller && outline.0.features.metadata_version.is_none() {
+            outline.read_snapshot(&read(&bootstrap)?);
         }
     }
-    levels.check(config)
+    Ok(outline)
 }
