@@ -38,6 +38,7 @@ fn logged(api: K) -> Option<Logged> {
         K::UPDATE_FEATURES => Changes(&["changed a feature"]),
         K::ADD_RAFT_VOTER => Changes(&["added a voter", "began to add a voter"]),
         K::REMOVE_RAFT_VOTER => Changes(&["removed a voter"]),
+        K::UNREGISTER_CONTROLLER => Changes(&["unregistered a controller"]),
         K::OFFSET_COMMIT => Changes(&["set offsets of a group"]),
         K::OFFSET_DELETE => Changes(&["deleted offsets of a group"]),
         K::DELETE_GROUPS => Changes(&["deleted a group"]),
@@ -67,7 +68,7 @@ fn logged(api: K) -> Option<Logged> {
         K::DESCRIBE_ACLS | K::DESCRIBE_USER_SCRAM_CREDENTIALS | K::DESCRIBE_CLIENT_QUOTAS => Reads,
         K::DESCRIBE_CONFIGS | K::LIST_CONFIG_RESOURCES | K::DESCRIBE_TOPIC_PARTITIONS | K::DESCRIBE_LOG_DIRS => Reads,
         K::DESCRIBE_CLUSTER | K::DESCRIBE_QUORUM | K::LIST_PARTITION_REASSIGNMENTS => Reads,
-        K::DESCRIBE_TRANSACTIONS | K::LIST_TRANSACTIONS => Reads,
+        K::DESCRIBE_TRANSACTIONS | K::LIST_TRANSACTIONS | K::STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE => Reads,
         K::GET_TELEMETRY_SUBSCRIPTIONS | K::PUSH_TELEMETRY | K::DESCRIBE_DELEGATION_TOKEN => Reads,
         K::CREATE_DELEGATION_TOKEN => Changes(&["created a delegation token"]),
         K::RENEW_DELEGATION_TOKEN => Changes(&["changed the expiry of a delegation token"]),
@@ -77,8 +78,14 @@ fn logged(api: K) -> Option<Logged> {
 }
 
 /// The APIs whose changes only a cluster of several nodes can show.
-const OF_CLUSTERS: [K; 5] =
-    [K::ALTER_PARTITION_REASSIGNMENTS, K::ELECT_LEADERS, K::UNREGISTER_BROKER, K::ADD_RAFT_VOTER, K::REMOVE_RAFT_VOTER];
+const OF_CLUSTERS: [K; 6] = [
+    K::ALTER_PARTITION_REASSIGNMENTS,
+    K::ELECT_LEADERS,
+    K::UNREGISTER_BROKER,
+    K::ADD_RAFT_VOTER,
+    K::REMOVE_RAFT_VOTER,
+    K::UNREGISTER_CONTROLLER,
+];
 
 /// Checks that a test has seen a line of each API that changes something: those that need a cluster, or the others.
 pub(super) fn assert_all_are_in(logs: &super::Logs, of_clusters: bool) {

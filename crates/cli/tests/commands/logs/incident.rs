@@ -70,7 +70,7 @@ fn the_logs_tell_the_story_of_an_incident() {
     let nodes = [(Roles::Combined, &["--standalone"][..]), joins, joins, (Roles::Broker, &[])];
     for ((id, (roles, options)), open) in (1..).zip(nodes).zip(&open) {
         cluster.configure(id, roles, &properties(cluster.node(id), roles, open, folder)).unwrap();
-        cluster.node(id).format(options).unwrap();
+        cluster.node(id).format(&[options, &["--release-version", "4.4"]].concat()).unwrap();
         start(&mut cluster, id);
     }
     logs.wait_for(4, &json!({ "message": "started" }));
@@ -179,6 +179,8 @@ fn the_logs_tell_the_story_of_an_incident() {
         client.send(At::Broker(BrokerId(2)), &remove);
         logs.all(&removed).pop()
     });
+    eventually(|| client.run(client.admin.unregister_controller(BrokerId(1))).ok());
+    logs.one(json!({ "message": "unregistered a controller", "resource": "controller 1" }));
 
     apis::assert_all_are_in(&logs, true);
     let text = logs.text();

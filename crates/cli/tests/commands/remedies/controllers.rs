@@ -118,8 +118,10 @@ fn a_voter_with_a_new_disk_is_replaced_and_one_that_is_gone_is_removed() {
     let voters = |site: &Site| Some(site.describe()?["quorum"]["voters"].as_array()?.len());
     site.until(|| voters(&site).filter(|count| *count == 3));
 
+    site.ok("feature upgrade --yes");
     site.kill(3);
     site.problem("controller_down", "Controller 3 is down").follow_and_agree("controller remove");
+    site.until(|| (1..=2).any(|id| site.log(id).contains("unregistered a controller")).then_some(()));
     site.recovers_from("controller_down");
     site.until(|| voters(&site).filter(|count| *count == 2));
 }

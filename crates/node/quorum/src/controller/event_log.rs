@@ -56,6 +56,7 @@ pub(super) struct Touched {
     quotas: SortedSet<(Entity, String)>,
     features: SortedSet<String>,
     brokers: SortedSet<BrokerId>,
+    unregistered_controllers: Vec<i32>,
 }
 
 impl Touched {
@@ -95,11 +96,11 @@ impl Touched {
             R::UnfenceBroker(r) => _ = self.brokers.insert(r.id),
             R::DelegationToken(r) => _ = self.tokens.insert(r.token_id.to_string()),
             R::RemoveDelegationToken(r) => _ = self.tokens.insert(r.token_id.to_string()),
+            R::UnregisterController(record) => self.unregistered_controllers.push(record.controller_id),
             // This controller never writes it.
             R::ZkMigrationState(_) => {}
             // These only keep the books.
-            R::ProducerIds(_) | R::RegisterController(_) | R::UnregisterController(_) | R::ClearElr(_) | R::NoOp(_) => {
-            }
+            R::ProducerIds(_) | R::RegisterController(_) | R::ClearElr(_) | R::NoOp(_) => {}
             R::BeginTransaction(_) | R::EndTransaction(_) | R::AbortTransaction(_) => {}
         }
     }

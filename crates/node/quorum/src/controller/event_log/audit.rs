@@ -32,6 +32,8 @@ impl Decided {
         changes.extend(touched.features.iter().filter_map(|name| self.feature(name)));
         let unregistered = touched.brokers.iter().filter(|id| self.after.cluster.broker(**id).is_none());
         changes.extend(unregistered.map(|id| Change::of("unregistered a broker", "broker", id)));
+        let unregistered = touched.unregistered_controllers.iter();
+        changes.extend(unregistered.map(|id| Change::of("unregistered a controller", "controller", id)));
         // Other requests change partitions only as a consequence.
         match api {
             ApiKey::ALTER_PARTITION_REASSIGNMENTS => {
