@@ -21,7 +21,7 @@ use protocol::{
     },
     types::{Now, Str},
 };
-use server_common::{Reply, RequestContext, SERVED_APIS, is_served, served_versions};
+use server_common::{Principal, Reply, RequestContext, SERVED_APIS, is_served, served_versions};
 
 use crate::node::Node;
 
@@ -90,7 +90,10 @@ fn check(node: &Node, cx: &RequestContext<'_>, request: &ApiVersionsRequest<'_>)
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let is_misrouted = |cluster: &Str<'_>| *cluster != *node.cluster_id || request.node_id != node.config.node_id;
-    match request.cluster_id.as_ref().is_some_and(is_misrouted) && !cx.peer.is_controller_listener {
+    // As in Apache Kafka, a client learns nothing about the IDs before SASL, or from a controller.
+    let awaits_sasl =
+        node.clients.logins.requires_authentication(&cx.peer.listener) && cx.peer.principal == Principal::anonymous();
+    match request.cluster_id.as_ref().is_some_and(is_misrouted) && !awaits_sasl && !cx.peer.is_controller_listener {
         true => Err(ErrorCode::REBOOTSTRAP_REQUIRED),
         false => Ok(()),
     }

@@ -40,7 +40,7 @@ const ANONYMOUS: &[u8] = &[0xff, 0xff, 0];
 fn an_unknown_version_of_api_versions_is_answered_in_version_0_with_the_versions_there_are() {
     let node = TestNode::new();
     let without_tags = &ANONYMOUS[..2];
-    for (version, header) in [(5, ANONYMOUS), (99, ANONYMOUS), (i16::MAX, ANONYMOUS), (-1, without_tags)] {
+    for (version, header) in [(6, ANONYMOUS), (99, ANONYMOUS), (i16::MAX, ANONYMOUS), (-1, without_tags)] {
         for body in [&[][..], b"garbage"] {
             let Got::Frame(frame) = node.exchange_frame(&raw(18, version, &[header, body].concat())) else {
                 panic!("version {version} got no answer");
@@ -48,7 +48,7 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0_with_the_versions
             let response: ApiVersionsResponse<'_> = decode_frame::<ApiVersionsRequest<'static>>(0, frame);
             assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_VERSION);
             let keys = response.api_keys.iter().map(|api| (api.api_key, api.min_version, api.max_version));
-            assert_eq!(keys.collect::<Vec<_>>(), [(18, 0, 4)]);
+            assert_eq!(keys.collect::<Vec<_>>(), [(18, 0, 5)]);
         }
     }
 }
@@ -116,7 +116,7 @@ fn features_are_told_as_old_clients_can_read_them() {
             .map(|f| (f.name.to_string(), f.min_version, f.max_version))
             .collect::<Vec<_>>()
     };
-    assert_eq!(supported(&old), [("metadata.version".to_owned(), 7, 30)]);
+    assert_eq!(supported(&old), [("metadata.version".to_owned(), 7, 33)]);
     let new = node.ask(4, &software("a", "1"));
     assert_eq!(new.supported_features.len(), 7);
     for response in [&old, &new] {

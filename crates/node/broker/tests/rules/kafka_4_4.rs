@@ -9,34 +9,48 @@ use protocol::{
     records::{Compression, CompressionType},
     types::Uuid,
 };
+use server_common::Principal;
 
 use crate::{
     batches::{batch, compressed},
     groups::coordinating_with,
+    logins::{SASL, USERS},
     node::TestNode,
+    requests::CLUSTER,
 };
+
+fn expecting(cluster_id: Option<&'static str>, node_id: i32) -> ApiVersionsRequest<'static> {
+    ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into(),
+        cluster_id: cluster_id.map(Into::into),
+        node_id,
+        ..Default::default()
+    }
+}
 
 #[test]
 fn a_client_that_expects_another_broker_has_to_bootstrap_again() {
     let node = TestNode::new();
-    let (cluster, id) = (node.node.cluster_id.clone(), node.node.config.node_id);
+    let id = node.node.config.node_id;
     for (cluster_id, node_id, expected) in [
         (None, -1, ErrorCode::NONE),
-        (Some(&*cluster), id, ErrorCode::NONE),
-        (Some(&*cluster), id + 1, ErrorCode::REBOOTSTRAP_REQUIRED),
+        (Some(CLUSTER), id, ErrorCode::NONE),
+        (Some(CLUSTER), id + 1, ErrorCode::REBOOTSTRAP_REQUIRED),
         (Some("other"), id, ErrorCode::REBOOTSTRAP_REQUIRED),
-        (Some(&*cluster), -1, ErrorCode::INVALID_REQUEST),
+        (Some(CLUSTER), -1, ErrorCode::INVALID_REQUEST),
         (None, id, ErrorCode::INVALID_REQUEST),
     ] {
-        let request = ApiVersionsRequest {
-            client_software_name: "test".into(),
-            client_software_version: "1".into(),
-            cluster_id: cluster_id.map(|id| id.to_owned().into()),
-            node_id,
-            ..Default::default()
-        };
-        assert_eq!(node.ask(5, &request).error_code, expected, "{cluster_id:?}, {node_id}");
+        assert_eq!(node.ask(5, &expecting(cluster_id, node_id)).error_code, expected, "{cluster_id:?}, {node_id}");
     }
+}
+
+#[test]
+fn the_expected_broker_is_compared_only_after_sasl() {
+    let mut node = TestNode::with(&[SASL, USERS, ("sasl.enabled.mechanisms", "PLAIN")]);
+    assert_eq!(node.ask(5, &expecting(Some("other"), 1)).error_code, ErrorCode::NONE);
+    node.peer.set_principal(Principal::user("alice"));
+    assert_eq!(node.ask(5, &expecting(Some("other"), 1)).error_code, ErrorCode::REBOOTSTRAP_REQUIRED);
 }
 
 #[test]

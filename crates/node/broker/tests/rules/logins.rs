@@ -20,8 +20,9 @@ use crate::{node::TestNode, requests::decode_frame};
 
 mod node_claims;
 
-const SASL: (&str, &str) = ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT");
-const USERS: (&str, &str) = (
+pub(crate) const SASL: (&str, &str) =
+    ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT");
+pub(crate) const USERS: (&str, &str) = (
     "listener.name.plaintext.plain.sasl.jaas.config",
     "org.apache.kafka.common.security.plain.PlainLoginModule required user_ann=\"a\" user_bob=\"b\";",
 );
