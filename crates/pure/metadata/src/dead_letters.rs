@@ -50,17 +50,22 @@ impl<'a> DeadLetterQueue<'a> {
             Err(DeadLetterFaultKind::InvalidName)
         } else if !self.topic.starts_with(&prefix) {
             Err(DeadLetterFaultKind::WrongPrefix { prefix })
-        } else if image.topics.by_name(self.topic).is_some() {
-            let topic = ConfigResource::topic(self.topic);
-            let policy = image.configs.value(&topic, "cleanup.policy");
-            match policy.is_some_and(|policy| policy.contains("compact")) && !self.copies_records {
-                _ if !is_true(image, &topic, ENABLE) => Err(DeadLetterFaultKind::NotEnabled),
-                true => Err(DeadLetterFaultKind::NeedsKeys),
-                false => Ok(()),
-            }
         } else {
-            let may_create = layers.boolean("errors.deadletterqueue.auto.create.topics.enable");
-            may_create.then_some(()).ok_or(DeadLetterFaultKind::Missing)
+            self.check_topic(image, layers)
+        }
+    }
+
+    fn check_topic(&self, image: &Image, layers: BrokerLayers<'_>) -> Result<(), DeadLetterFaultKind> {
+        let (topic, exists) = (ConfigResource::topic(self.topic), image.topics.by_name(self.topic).is_some());
+        let policy = image.configs.value(&topic, "cleanup.policy").or_else(|| layers.text("log.cleanup.policy"));
+        if !exists && !layers.boolean("errors.deadletterqueue.auto.create.topics.enable") {
+            Err(DeadLetterFaultKind::Missing)
+        } else if exists && !is_true(image, &topic, ENABLE) {
+            Err(DeadLetterFaultKind::NotEnabled)
+        } else if policy.is_some_and(|policy| policy.contains("compact")) && !self.copies_records {
+            Err(DeadLetterFaultKind::NeedsKeys)
+        } else {
+            Ok(())
         }
     }
 }

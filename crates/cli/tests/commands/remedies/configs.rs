@@ -19,7 +19,7 @@ fn a_min_insync_replicas_that_the_controllers_default_overrides_is_reported() {
 
 #[test]
 fn a_config_that_this_version_does_not_know_is_reported() {
-    let site = Site::of(&[1], &[1]);
+    let site = Site::of(&[1], &[]);
     site.ok("config alter broker default --set from.the.future=1 --yes");
     let problem = site.problem("config_unsupported", "from.the.future is set for the default for all brokers");
     assert_eq!(problem.json["severity"], "note");
@@ -31,7 +31,7 @@ fn a_config_that_this_version_does_not_know_is_reported() {
 
 #[test]
 fn the_advice_for_a_dead_letter_topic_leads_to_a_working_one() {
-    let (site, kind) = (Site::of(&[1], &[1]), "dead_letter_topic_unusable");
+    let (site, kind) = (Site::of(&[1], &[]), "dead_letter_topic_unusable");
     site.ok("config alter group workers --set errors.deadletterqueue.topic.name=dlq.jobs --yes");
     site.problem(kind, "share.version is below 2").follow_and_agree("feature upgrade");
     site.problem(kind, "it does not exist").follow("topic create");

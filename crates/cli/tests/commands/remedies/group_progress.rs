@@ -24,6 +24,7 @@ use crate::console::Console;
 
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 /// A node with the topic `jobs`, whose 200 records are three hours old.
@@ -218,4 +219,21 @@ fn all_views_agree_on_a_share_group() {
     site.until(|| site.log(1).find("records reached the delivery limit"));
     let console = Console::with(&["-b", &site.address(1)]);
     site.until(|| console.answered("/metrics").find("dropped_records{consumergroup=\"queue\",topic=\"jobs\"} 20\n"));
+}
+
+#[test]
+fn a_share_group_shows_its_dead_letter_topic_and_what_is_wrong_with_it() {
+    let site = site();
+    site.ok("feature upgrade --yes");
+    site.ok("config alter group queue --set share.auto.offset.reset=earliest");
+    site.ok("config alter group queue --set errors.deadletterqueue.topic.name=dlq.jobs");
+    let mut consumer = Application::connect(&site);
+    consumer.process(&site, 1, ACCEPT);
+    site.until(|| site.ok("group describe queue").find("dlq.jobs is unusable, because it does not exist"));
+
+    site.create("dlq.jobs", "-p 1 --config errors.deadletterqueue.group.enable=true");
+    site.until(|| site.ok("group describe queue").find("Failed records go to the dead-letter topic dlq.jobs."));
+    consumer.process(&site, 2, REJECT);
+    let group = all_views_show(&site, "queue", 3, 197);
+    assert_eq!((&group["dead_letter_topic"], &group["dead_letter_fault"]), (&json!("dlq.jobs"), &Value::Null));
 }

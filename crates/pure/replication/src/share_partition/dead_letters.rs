@@ -23,7 +23,8 @@ pub struct DeadLetter {
 }
 
 impl SharePartition {
-    /// The dead letters to write now, by offset. Pass them to [`archive_dead_letters`](Self::archive_dead_letters) then.
+    /// The dead letters to write now, by offset. Once written, they go to
+    /// [`archive_dead_letters`](Self::archive_dead_letters).
     pub fn dead_letters(&self, limits: &Limits) -> impl Iterator<Item = DeadLetter> {
         self.due_dead_letters(limits.deliveries)
     }

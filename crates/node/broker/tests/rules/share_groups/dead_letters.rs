@@ -3,6 +3,7 @@
 use protocol::{
     messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     records::next_batch,
+    status::DeadLetterFaultKind,
 };
 
 use super::*;
@@ -105,6 +106,15 @@ fn a_compacted_topic_gets_the_letters_that_have_a_key() {
     s.node.topic("dlq.t", 1, &[ENABLED, ("cleanup.policy", "compact")]);
     reject(&s, keyed(&[(Some("k"), "a"), (None, "b"), (Some("l"), "c")]));
     assert_eq!((copied(&s), dropped(&s)), (vec![Some("a".into()), Some("c".into())], 1));
+}
+
+#[test]
+fn a_topic_that_inherits_compaction_needs_keys() {
+    let s = sharing(&[("log.cleanup.policy", "compact")]);
+    s.node.topic("dlq.t", 1, &[ENABLED]);
+    let (image, file) = (s.node.node.image(), &s.node.node.config.file);
+    let faults = metadata::dead_letters::faults(&image, image.configs.broker_layers(1, file));
+    assert_eq!(Vec::from_iter(faults.map(|fault| fault.kind)), [DeadLetterFaultKind::NeedsKeys]);
 }
 
 #[test]
