@@ -33,12 +33,9 @@ pub(super) fn check(broker: BrokerLayers<'_>, overrides: &Overrides) -> Result<(
     };
     for (kind, setting) in BOUNDED {
         let name = format!("{kind}.{setting}");
-        let (min, max) = (format!("group.{kind}.min.{setting}"), format!("group.{kind}.max.{setting}"));
-        if value(&name).is_some_and(|value| value < broker.int(&min)) {
-            return conflict(format!("{name} must be greater than or equal to {min}"));
-        }
-        if value(&name).is_some_and(|value| value > broker.int(&max)) {
-            return conflict(format!("{name} must be less than or equal to {max}"));
+        let [min, max] = ["min", "max"].map(|end| broker.int(&format!("group.{kind}.{end}.{setting}")));
+        if value(&name).is_some_and(|value| !(min..=max).contains(&value)) {
+            return conflict(format!("{name} must be in the range {min} to {max} inclusive."));
         }
     }
     if overrides.get(crate::dead_letters::TOPIC_NAME).is_some_and(|topic| topic.trim().starts_with("__")) {
@@ -47,12 +44,12 @@ pub(super) fn check(broker: BrokerLayers<'_>, overrides: &Overrides) -> Result<(
     for role in ["standby", "warmup"] {
         let (name, max) = (format!("streams.num.{role}.replicas"), format!("group.streams.max.{role}.replicas"));
         if value(&name).is_some_and(|value| value > broker.int(&max)) {
-            return conflict(format!("{name} must be less than or equal to {max}"));
+            return conflict(format!("{name} must be less than or equal to {} ({max})", broker.int(&max)));
         }
     }
     let (name, min) = ("streams.task.offset.interval.ms", "group.streams.min.task.offset.interval.ms");
     if value(name).is_some_and(|value| value < broker.int(min)) {
-        return conflict(format!("{name} must be greater than or equal to {min}"));
+        return conflict(format!("{name} must be greater than or equal to {} ({min})", broker.int(min)));
     }
     for kind in ["consumer", "share", "streams"] {
         let (session, heartbeat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));

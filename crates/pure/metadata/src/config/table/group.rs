@@ -48,8 +48,8 @@ configs! { pub(super) static GROUP, Kafka:
     "streams.assignment.interval.ms", Int, "1000", AtLeast(0), Resource, Works,
         "Minimum interval between assignment updates for a streams group.",
         from [Synonym::same("group.streams.assignment.interval.ms")];
-    "streams.assignor.name", String, none, OneOf(&["sticky"]), Resource, Works,
-        "Task assignor of a streams group; by default, the first of `group.streams.assignors`.";
+    "streams.assignor.name", String, "sticky", OneOf(&["sticky"]), Resource, Works,
+        "Task assignor of a streams group.";
     "streams.rack.aware.assignment.tags", List, "", AnyList, Resource, Works,
         "Client tags that members of a streams group should have.",
         from [Synonym::same("group.streams.rack.aware.assignment.tags")];
