@@ -25,6 +25,7 @@ use crate::{
 
 mod admin;
 mod committed;
+mod compaction;
 mod consumer;
 mod expiry;
 mod joining;
@@ -52,6 +53,7 @@ struct Topics {
     ahead_ms: i64,
     /// Settings that are not the usual ones.
     settings: SortedMap<&'static str, i32>,
+    rack_aware_tags: &'static str,
 }
 
 impl Default for Topics {
@@ -62,6 +64,7 @@ impl Default for Topics {
             renewed: SortedSet::new(),
             ahead_ms: 0,
             settings: SortedMap::new(),
+            rack_aware_tags: "",
         }
     }
 }
@@ -119,6 +122,10 @@ impl ClusterMetadata for Topics {
             "heartbeat.interval.ms" => 5_000,
             _ => 0,
         }
+    }
+
+    fn group_text(&self, _: &str, name: &str) -> String {
+        if name == "streams.rack.aware.assignment.tags" { self.rack_aware_tags } else { "" }.to_owned()
     }
 
     fn topic_id(&self, name: &str) -> Option<Uuid> {

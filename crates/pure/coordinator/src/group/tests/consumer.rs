@@ -114,6 +114,12 @@ impl Bench {
         panic!("the group does not settle: {consumers:?}");
     }
 
+    /// Adds members to a consumer group, and lets them share the partitions of `t1`.
+    pub(super) fn start_consumers(&mut self, ids: &[&str]) {
+        let mut consumers: Vec<_> = ids.iter().map(|id| self.join_consumer(id, &["t1"])).collect();
+        self.settle(&mut consumers);
+    }
+
     fn describe_consumers(&mut self) -> DescribedConsumerGroup<'static> {
         let Response::ConsumerGroupDescribe(mut groups) = self.ask(1, Body::ConsumerGroupDescribe(vec!["g".into()]))
         else {

@@ -3,8 +3,8 @@
 use protocol::messages::{
     streams_group_describe::DescribedGroup as DescribedStreamsGroup,
     streams_group_heartbeat::{
-        RequestEndpoint, RequestTaskIds, ResponseTaskIds, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
-        Subtopology, TopicInfo, Topology,
+        KeyValue, RequestEndpoint, RequestTaskIds, ResponseTaskIds, StreamsGroupHeartbeatRequest,
+        StreamsGroupHeartbeatResponse, Subtopology, TopicInfo, Topology,
     },
 };
 use protocol::sorted::SortedSet;
@@ -135,6 +135,12 @@ impl Bench {
             }
         }
         panic!("the group does not settle: {threads:?}");
+    }
+
+    /// Adds members to a streams group, and lets them share the tasks.
+    pub(super) fn start_threads(&mut self, ids: &[&str]) {
+        let mut threads: Vec<_> = ids.iter().map(|id| self.join_streams(id).0).collect();
+        self.settle_streams(&mut threads);
     }
 
     fn set(&self, setting: &'static str, value: i32) {
@@ -535,5 +541,19 @@ fn members_learn_of_a_changed_or_removed_endpoint() {
         (b.epoch, endpoint_information_epoch) = (response.member_epoch, response.endpoint_information_epoch);
         let endpoints = response.partitions_by_user_endpoint.expect("the endpoints have changed");
         assert_eq!(endpoints.first().map(|of| of.user_endpoint.port), port);
+    }
+}
+
+#[test]
+fn a_missing_rack_tag_is_reported_only_to_clients_that_know_the_status() {
+    for (version, tags, expected) in [(1, &["zone"][..], true), (1, &["zone", "rack"], false), (0, &[], false)] {
+        let mut bench = Bench::new();
+        bench.topics.0.lock().unwrap().rack_aware_tags = "rack,zone";
+        let tags = tags.iter().map(|key| KeyValue { key: (*key).into(), value: "a".into() });
+        let join = StreamsGroupHeartbeatRequest { client_tags: Some(tags.collect()), ..Thread::new("a").join() };
+        let Response::StreamsGroupHeartbeat(response, _) = bench.ask(version, Body::StreamsGroupHeartbeat(join)) else {
+            panic!()
+        };
+        assert_eq!(response.status.unwrap().iter().any(|status| status.status_code == 6), expected, "v{version}");
     }
 }
