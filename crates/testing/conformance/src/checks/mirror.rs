@@ -6,13 +6,14 @@ use anyhow::Result;
 use testkit::{ports::reserve_range, process};
 
 use super::{Context, python_script};
-use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS};
+use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, MIRROR_MAKER, OPENSSL, PYTHON_CLIENTS};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
-const CASES: [&str; 5] = [
+const CASES: [&str; 6] = [
     "migration from a secured Kafka 4",
     "migration from Kafka 3 with ZooKeeper",
+    "rollback with MirrorMaker 2",
     "switchover, disaster and failback",
     "schemas after a failback",
     "the drill in the guide",
@@ -21,6 +22,9 @@ const CASES: [&str; 5] = [
 pub fn run(cx: &mut Context) -> Result<()> {
     OPENSSL.install()?;
     let mut script = python_script(&PYTHON_CLIENTS.install()?, "mirror/checks.py");
-    script.args([&cx.milena, &cx.home]).args([KAFKA_STREAMS.kafka()?.class_path(), KAFKA_3.kafka()?.class_path()]);
+    script.args([&cx.milena, &cx.home]);
+    for dependency in [KAFKA_STREAMS, KAFKA_3, MIRROR_MAKER] {
+        script.arg(dependency.kafka()?.class_path());
+    }
     cx.record_output(&process::run(script.env("PORTS", reserve_range(100)?), "", TIMEOUT)?, &CASES)
 }

@@ -1,4 +1,5 @@
-"""Arguments: the milena binary, an empty directory, the class paths of Kafka 4 and 3, and optionally case prefixes."""
+"""Arguments: the milena binary, an empty directory, three class paths (Kafka 4, Kafka 3 and MirrorMaker 2), and
+optionally case prefixes."""
 
 import sys
 import time
@@ -11,11 +12,13 @@ from drill import drill
 from migration import from_secured_kafka, from_zookeeper
 from nodes import HOME, KAFKA_4
 from regions import switchover_disaster_failback
+from rollback import rollback
 from schemas import schemas_after_failback
 
 CASES = {
     "migration from a secured Kafka 4": from_secured_kafka,
     "migration from Kafka 3 with ZooKeeper": from_zookeeper,
+    "rollback with MirrorMaker 2": rollback,
     "switchover, disaster and failback": switchover_disaster_failback,
     "schemas after a failback": schemas_after_failback,
     "the drill in the guide": drill,
@@ -32,4 +35,4 @@ def run_alone(name: str) -> str:
 
 
 run("javac", "-Xlint:all,-path", "-Werror", "-cp", KAFKA_4, "-d", HOME, Path(__file__).with_name("Applications.java"))
-run_cases({name: partial(run_alone, name) for name in CASES if name.startswith(tuple(sys.argv[5:] or [""]))})
+run_cases({name: partial(run_alone, name) for name in CASES if name.startswith(tuple(sys.argv[6:] or [""]))})

@@ -1,6 +1,6 @@
 """Measures one partition over a link with 70 ms of round-trip time, beside a bare TCP connection.
 
-Arguments: the milena binary, an empty directory, and two empty strings. Run it under `unshare -n`, with `../python`
+Arguments: the milena binary, an empty directory, and three empty strings. Run it under `unshare -n`, with `../python`
 in PYTHONPATH. A TUN device reflects packets after a delay, so TCP's windows behave as they do between regions.
 """
 

@@ -8,7 +8,8 @@ from typing import Any
 
 from testkit import Server, Wrong, attempt, free_port, run, until
 
-MILENA, HOME, KAFKA_4, KAFKA_3 = sys.argv[1], Path(sys.argv[2]), sys.argv[3], sys.argv[4]
+MILENA, HOME = sys.argv[1], Path(sys.argv[2])
+KAFKA_4, KAFKA_3, MIRROR_MAKER = sys.argv[3:6]
 JAVA = ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 MODULES = "org.apache.kafka.common.security"
 
