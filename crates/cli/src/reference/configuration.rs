@@ -12,7 +12,7 @@ const INTRODUCTION: &str = "\
 
 Milena reads the same `server.properties` as Apache Kafka: `milena server --config server.properties`. To override a
 config on the command line, use `--override name=value`. This page lists the [broker](#broker-and-controller),
-[topic](#topics), [group](#groups) and [client metrics](#client-metrics-subscriptions) configs of Apache Kafka 4.3, each
+[topic](#topics), [group](#groups) and [client metrics](#client-metrics-subscriptions) configs of Apache Kafka 4.4, each
 followed by Milena's own.
 
 The *Support* column shows how Milena treats a config:

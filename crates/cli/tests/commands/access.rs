@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use testkit::wait::eventually;
+
 use super::Node;
 
 const PLAIN: &str =
@@ -98,6 +100,18 @@ fn the_removal_of_an_acl_names_what_still_allows_the_same() {
         assert!(named.map_or(!said.contains("warning"), |named| said.contains(named)), "{other}: {said}");
         node.ok(&format!("acl remove {other}"), "");
     }
+}
+
+#[test]
+fn an_upgrade_lists_the_range_grants_that_it_activates() {
+    let node = Secured::start();
+    node.ok("acl add User:app read topic orders --from 10.0.0.0/8", "");
+    let is_allowed = || node.ok("acl check User:app read topic orders --from 10.1.2.3", "").starts_with("yes");
+    assert!(!is_allowed());
+    let plan = node.ok("feature upgrade --dry-run", "");
+    assert!(plan.contains("will now grant access") && plan.contains("from 10.0.0.0/8"), "{plan}");
+    node.ok("feature upgrade --yes", "");
+    eventually(|| is_allowed().then_some(()));
 }
 
 #[test]

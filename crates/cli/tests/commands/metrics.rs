@@ -66,6 +66,7 @@ const LABELS: &[(&str, &str)] = &[
     ("_election_latency", ""),
     ("_partition_load_time", ""),
     ("_complete_commit_latency", ""),
+    ("_deadletterqueue", "group"),
     ("_linux_disk_", ""),
     ("process_", ""),
     ("_fetcherlagmetrics_", "topic partition"),

@@ -21,7 +21,7 @@ use crate::{
   milena wire list --output json
   milena wire list --schema
 
-STABLE lists the versions that Kafka 4.3 advertises. The others are unstable there, or newer.
+STABLE lists the versions that Kafka 4.4 advertises. The others are unstable there.
 
 --schema prints JSON: each message with its fields, their types, versions and defaults.")]
 pub(crate) struct List {
@@ -69,7 +69,7 @@ pub(super) fn key(entry: &Entry) -> Option<i16> {
     Some(entry.schema.key).filter(|key| *key >= 0)
 }
 
-/// The versions that Kafka 4.3 marks as stable.
+/// The versions that Kafka 4.4 marks as stable.
 pub(super) fn stable(Entry { schema, .. }: &Entry) -> Option<Versions> {
     let (min, max) = (schema.versions.min, schema.stable_max);
     (min <= max).then_some(Versions { min, max })

@@ -19,11 +19,10 @@ run `milena wire list --schema`.
 
 ## APIs
 
-*Versions* are those of Apache Kafka 4.3. *Broker* and *Controller* are the versions that Milena serves on each type of
+*Versions* are those of Apache Kafka 4.4. *Broker* and *Controller* are the versions that Milena serves on each type of
 listener. Any other request closes the connection, as in Kafka.
 
-Milena can encode and decode the *Unstable* versions, but serves only InitProducerId v6, and only if
-`unstable.api.versions.enable` is set. The other unstable versions are new in Kafka 4.4.
+Milena serves the *Unstable* versions only if `unstable.api.versions.enable` is set.
 
 | Key | API | Versions | Unstable | Flexible | Listeners in Kafka | Broker | Controller |
 |---:|---|---|---|---|---|---|---|

@@ -101,11 +101,11 @@ fn features_go_down_and_up() {
     assert_eq!([level("share.version"), level("transaction.version")], [0, 1]);
 
     cluster.says(1, "feature downgrade metadata.version=3.9 --yes", &["might delete metadata"]);
-    cluster.says(1, "feature upgrade share.version=9 --dry-run", &["only supports versions 0-1"]);
+    cluster.says(1, "feature upgrade share.version=9 --dry-run", &["only supports versions 0-2"]);
     cluster.says(1, "feature upgrade transaction.version=0 --yes", &["feature downgrade transaction.version=0"]);
     cluster.says(1, "feature upgrade shares=1 --yes", &["unknown feature 'shares'"]);
-    cluster.says(0, "feature upgrade --yes", &["Upgraded 2 features"]);
-    assert_eq!([level("share.version"), level("transaction.version")], [1, 2]);
+    cluster.says(0, "feature upgrade --yes", &["Upgraded 3 features"]);
+    assert_eq!([level("share.version"), level("transaction.version"), level("metadata.version")], [2, 2, 33]);
 }
 
 #[test]

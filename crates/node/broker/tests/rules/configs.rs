@@ -150,7 +150,7 @@ fn with_topic() -> TestNode {
 #[test]
 fn null_and_no_names_are_all_and_unknown_names_are_left_out() {
     let node = with_topic();
-    for (kind, name, count) in [(TOPIC, "t", 33), (GROUP, "g", 17), (CLIENT_METRICS, "m", 3), (BROKER, "1", 340)] {
+    for (kind, name, count) in [(TOPIC, "t", 37), (GROUP, "g", 21), (CLIENT_METRICS, "m", 3), (BROKER, "1", 350)] {
         for keys in [None, Some(&[][..])] {
             let result = describe(&node, kind, name, keys);
             let kafkas = result.configs.iter().filter(|config| !config.name.to_string().starts_with("milena."));

@@ -163,6 +163,8 @@ fn frames(node: &TestNode) -> Vec<Vec<u8>> {
         empty::<m::list_partition_reassignments::ListPartitionReassignmentsRequest<'_>>(node),
         empty::<m::update_features::UpdateFeaturesRequest<'_>>(node),
         empty::<m::unregister_broker::UnregisterBrokerRequest>(node),
+        empty::<m::unregister_controller::UnregisterControllerRequest>(node),
+        empty::<m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest<'_>>(node),
         empty::<m::offset_delete::OffsetDeleteRequest<'_>>(node),
         empty::<m::describe_quorum::DescribeQuorumRequest<'_>>(node),
         empty::<m::describe_cluster::DescribeClusterRequest>(node),

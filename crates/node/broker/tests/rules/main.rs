@@ -27,6 +27,7 @@ mod disk_quotas;
 mod effort;
 mod failover;
 mod far_tiers;
+mod feature_levels;
 mod fetch;
 mod fetch_sizes;
 mod files;

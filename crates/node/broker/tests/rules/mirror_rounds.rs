@@ -11,6 +11,7 @@ use protocol::{
         find_coordinator::FindCoordinatorRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_fetch::OffsetFetchRequest,
+        update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
     sorted::SortedSet,
     status::{MirrorFaultKind, SyncStatus, SyncTask},
@@ -26,6 +27,8 @@ use crate::{
 };
 
 const SECURED: [(&str, &str); 2] = [AUTHORIZER, ("super.users", "User:ANONYMOUS")];
+const DENY: i8 = 2;
+const ALLOW: i8 = 3;
 
 const KAFKA_2_1: &[(ApiKey, i16)] = &[
     (ApiKey::METADATA, 7),
@@ -181,14 +184,18 @@ fn offsets_are_copied_with_the_request_versions_of_kafka_2_1() {
 }
 
 fn grant(cluster: &mut Cluster, principal: &'static str) {
+    create_acl(cluster, principal, "*", ALLOW);
+}
+
+fn create_acl(cluster: &mut Cluster, principal: &'static str, host: &'static str, permission_type: i8) {
     let acl = AclCreation {
         resource_type: 2,
         resource_name: "t".into(),
         resource_pattern_type: 3,
         principal: principal.into(),
-        host: "*".into(),
+        host: host.into(),
         operation: 3,
-        permission_type: 3,
+        permission_type,
     };
     assert_eq!(cluster.ask(0, 3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, ErrorCode::NONE);
 }
@@ -205,6 +212,20 @@ fn acls_are_created_and_deleted_for_the_selected_principals() {
     ["User:app-new", "User:remote"].into_iter().for_each(|principal| grant(&mut cluster.source().cluster, principal));
     create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
     cluster.until("the ACLs", |cluster| principals(cluster) == ["User:app-new", "User:local"]);
+}
+
+#[test]
+fn a_range_that_grants_access_is_reported_instead_of_copied() {
+    let mut cluster = with_source(1, &SECURED, &SECURED);
+    let update = FeatureUpdateKey { feature: "metadata.version".into(), max_version_level: 32, ..Default::default() };
+    let upgrade = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    assert_eq!(cluster.ask(0, 1, &upgrade).error_code, ErrorCode::NONE);
+    create_acl(&mut cluster.source().cluster, "User:app-allowed", "10.0.0.0/8", ALLOW);
+    create_acl(&mut cluster.source().cluster, "User:app-denied", "10.0.0.0/8", DENY);
+    create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
+    cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Acls, MirrorFaultKind::Unsupported));
+    cluster.until("the denial", |cluster| !principals(cluster).is_empty());
+    assert_eq!(principals(&cluster), ["User:app-denied"]);
 }
 
 #[test]

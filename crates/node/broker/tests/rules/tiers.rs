@@ -170,6 +170,22 @@ pub(crate) fn changed_configs(
 }
 
 #[test]
+fn an_upload_waits_for_the_copy_lag() {
+    let node = TestNode::with(&SETTINGS);
+    node.topic("t", 1, &[TIERED[0], TIERED[1], ("remote.copy.lag.ms", "60000")]);
+    let record = "x".repeat(1000);
+    (0..5).for_each(|_| _ = node.produced("t", batch(&[&record])));
+    settle(&node);
+    assert_eq!(node.node.replicas.topics.by_name("t").unwrap().partition(0).unwrap().copy_lag().0, 4);
+    assert_eq!(alter(&node, &[("remote.copy.lag.bytes", "3000")]), ErrorCode::NONE);
+    settle(&node);
+    assert_eq!(copies(&node), 2, "three batches follow each of them");
+    node.pass_ms(60_000);
+    settle(&node);
+    assert_eq!(copies(&node), 4);
+}
+
+#[test]
 fn retention_counts_what_is_in_the_store() {
     let node = moved(8);
     assert_eq!(alter(&node, &[("retention.ms", "1000"), ("local.retention.ms", "1000")]), ErrorCode::NONE);

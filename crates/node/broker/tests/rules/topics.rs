@@ -112,7 +112,7 @@ fn a_new_topic_is_told_with_its_partitions_replicas_and_configs() {
         assert_ne!(result.topic_id, Uuid::ZERO);
         let configs = result.configs.expect("configs");
         let kafkas = configs.iter().filter(|config| !config.name.to_string().starts_with("milena."));
-        assert_eq!(kafkas.count(), 33);
+        assert_eq!(kafkas.count(), 37);
         let source = |name: &str| configs.iter().find(|config| config.name == *name).expect("a config").config_source;
         assert_eq!((source("retention.ms"), source("segment.bytes")), (1, 5));
         assert_eq!(exists(&node, "t"), !validate_only);

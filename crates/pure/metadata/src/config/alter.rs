@@ -5,8 +5,8 @@
 //! by resource for historical reasons, and clients rely on them: a bad value is INVALID_CONFIG (40) for a topic or
 //! group, and INVALID_REQUEST (42) for a broker.
 //!
-//! A broker accepts unknown names, because plugins may use them; no other resource can get a new one. A config that Milena
-//! does not support yet can only be set to its default.
+//! A broker accepts unknown names, because plugins may use them; no other resource can get a new one. A config that
+//! Milena does not support yet can only be set to its default.
 //!
 //! Source: Kafka `ConfigAdminManager`, `ConfigurationControlManager`, `ControllerConfigurationValidator`,
 //! `DynamicBrokerConfig.validateConfigs`.

@@ -1,10 +1,10 @@
-//! Every config of Kafka 4.3 and of Milena, in readable tables, one file per subject.
+//! Every config of Kafka 4.4 and of Milena, in readable tables, one file per subject.
 //!
 //! A row is: name, type, default (`none` for null), valid values, how it may be changed, whether Milena supports it,
 //! and what it means; `from [..]` names the broker configs behind a topic's or group's config.
 //!
-//! The docs, the defaults and the ranges are those of Apache Kafka 4.3.1. DescribeConfigs lists 340 broker configs, 33
-//! topic configs, 17 group configs and 3 of client metrics; it lists internal ones only if they are set.
+//! The docs, the defaults and the ranges are those of Apache Kafka 4.4.0. DescribeConfigs lists 350 broker configs, 37
+//! topic configs, 21 group configs and 3 of client metrics; it lists internal ones only if they are set.
 
 use std::sync::LazyLock;
 

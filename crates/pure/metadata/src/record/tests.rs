@@ -54,10 +54,9 @@ fn a_registration_change_takes_the_lowest_version_that_can_say_it() {
 }
 
 #[test]
-fn a_kind_of_a_later_kafka_is_refused_by_name() {
-    let error = MetadataRecord::decode(&[1, 29, 0, 0, 0, 0, 1, 0]).unwrap_err();
-    assert_eq!(error, RecordError::UnknownKind { kind: 29, version: 0 });
-    assert!(error.to_string().contains("UnregisterControllerRecord"));
+fn an_unknown_kind_is_rejected() {
+    let error = MetadataRecord::decode(&[1, 30, 0, 0, 0, 0, 1, 0]).unwrap_err();
+    assert_eq!(error, RecordError::UnknownKind { kind: 30, version: 0 });
     assert!(MetadataRecord::decode(&[1, 6, 0]).unwrap_err().to_string().contains("kind 6"));
 }
 

@@ -99,6 +99,12 @@ fn each_refused_token_has_its_reason_and_config() {
         assert!(said.contains(reason), "{said}");
     }
     assert!(log_in(KEYS, "", signed(), json!({ "aud": "kafka" })).unwrap_err().contains("audience is not set"));
+
+    let any_audience = "sasl.oauthbearer.allow.unverified.audience=true";
+    assert!(log_in(&format!("{KEYS}\n{any_audience}"), "", signed(), json!({ "aud": "kafka" })).is_ok());
+    let both = format!("{configs}\n{any_audience}");
+    let error = log_in(&both, "", signed(), json!({ "iss": "idp", "aud": "account" })).unwrap_err();
+    assert!(error.contains("the audience"), "an expected audience still applies: {error}");
 }
 
 #[test]

@@ -206,13 +206,14 @@ impl Cluster {
         }
     }
 
-    /// Sends a request of a client to a node.
+    /// Sends a request of a client to a node, on its controller listener if only that serves the request.
     pub(crate) fn begin<R>(&mut self, at: usize, version: i16, request: &R) -> Asked<R>
     where
         R: Request<'static> + Encode,
     {
         let frame = api::request_frame(request, version, 0, Some("tester".into())).expect("a request");
-        Asked(self.deliver(at, false, None, &frame), version, PhantomData)
+        let is_controller = !server_common::is_served(api::ApiKey(R::KEY), false);
+        Asked(self.deliver(at, is_controller, None, &frame), version, PhantomData)
     }
 
     /// Lets time pass until a client has its answer.

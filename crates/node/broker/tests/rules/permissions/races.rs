@@ -225,7 +225,9 @@ fn run(track: &Track, race: &Race) -> Vec<String> {
         // These versions have no error, and leave everything out.
         let is_empty = race.api.key == ApiKey::DESCRIBE_LOG_DIRS && form.0 < 3 && present == "0" && missing == "0";
         let is_refused = has_error(present, &REFUSED) && has_error(missing, &[REFUSED, UNKNOWN].concat());
-        if !is_empty && !is_refused {
+        let is_unsupported = race.api.key == ApiKey::STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE
+            && [present, missing].iter().all(|response| has_error(response, &[ErrorCode::UNSUPPORTED_VERSION]));
+        if !is_empty && !is_refused && !is_unsupported {
             wrong.push(format!("{name} {form:?} is not refused: {present}; without the topic: {missing}"));
         }
     }

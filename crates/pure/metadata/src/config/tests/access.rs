@@ -1,4 +1,4 @@
-//! Every config of Apache Kafka 4.3 that concerns security, in every form, in a file and as a dynamic config.
+//! Every config of Apache Kafka 4.4 that concerns security, in every form, in a file and as a dynamic config.
 //!
 //! The names are those of Kafka's `BrokerSecurityConfigs.CONFIG_DEF` and `DelegationTokenManagerConfigs.CONFIG_DEF`,
 //! the two that its `StandardAuthorizer` reads, and those of `KafkaConfig.configDef()` about listeners, connections,
@@ -73,6 +73,11 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
         "IN",
         [NotNeeded("it says when a listener opens, not for whom"), NotReadByKafka, NotReadByKafka],
     ),
+    (
+        "group.streams.topology.description.plugin.class",
+        "com.example.Mine",
+        [Harmless("it only keeps descriptions"); 3],
+    ),
     ("inter.broker.listener.name", "TLS", OF_THE_NODE),
     ("listener.security.protocol.map", "IN:SSL,TLS:SSL,CONTROLLER:SASL_SSL", OF_THE_NODE),
     ("listeners", "IN://:1,TLS://:2,CONTROLLER://:3", OF_THE_NODE),
@@ -113,6 +118,8 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("sasl.mechanism.controller.protocol", "GSSAPI", [Refused, NotNeeded("it is the default"), NotNeeded("the same")]),
     ("sasl.mechanism.controller.protocol", "SCRAM-SHA-512", OF_THE_NODE),
     ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512", OF_THE_NODE),
+    ("sasl.oauthbearer.allow.unverified.audience", "true", OAUTH),
+    ("sasl.oauthbearer.allow.unverified.issuer", "true", OAUTH),
     ("sasl.oauthbearer.assertion.algorithm", "ES256", OAUTH),
     ("sasl.oauthbearer.assertion.claim.aud", "x", OAUTH),
     ("sasl.oauthbearer.assertion.claim.exp.seconds", "7", OAUTH),
@@ -335,6 +342,24 @@ fn a_plugin_is_refused_for_every_listener_and_mechanism_that_could_use_it() {
     let kafkas = "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler";
     assert_eq!(with("in.plain", kafkas).unwrap(), "");
     assert!(with("in.scram-sha-512", kafkas).is_err());
+}
+
+#[test]
+fn an_unverified_claim_gets_a_warning_unless_it_is_allowed() {
+    let lines = format!(
+        "listener.name.in.sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\n\
+         listener.name.in.oauthbearer.sasl.jaas.config={} required;\n\
+         listener.name.in.oauthbearer.sasl.server.callback.handler.class=\
+         org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n\
+         sasl.oauthbearer.jwks.endpoint.url=file:///keys.json\n",
+        security::jaas::OAUTH
+    );
+    for claim in ["issuer", "audience"] {
+        let flag = format!("sasl.oauthbearer.allow.unverified.{claim}=true");
+        let warns = |line: &str| start(&format!("{lines}{line}")).unwrap().1.contains(&flag);
+        assert!(warns(""), "{claim}");
+        assert!(!warns(&flag) && !warns(&format!("sasl.oauthbearer.expected.{claim}=x")), "{claim}");
+    }
 }
 
 #[test]

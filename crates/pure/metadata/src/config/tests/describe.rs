@@ -140,7 +140,7 @@ fn the_cluster_default_lists_only_what_was_set_there() {
 fn groups_and_subscriptions_nobody_ever_saw_have_their_defaults() {
     let broker = broker();
     let group = describe_group(broker.layers(), &of(&[("share.isolation.level", "read_committed")]));
-    assert_eq!(group.len(), 17);
+    assert_eq!(group.len(), 21);
     assert_eq!(show(&group, "consumer.session.timeout.ms"), "45000 5 [group.consumer.session.timeout.ms=45000 5]");
     assert_eq!(
         show(&group, "share.isolation.level"),

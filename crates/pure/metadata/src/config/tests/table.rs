@@ -10,12 +10,12 @@ fn count(resource: ResourceType, holds: impl Fn(&ConfigDef) -> bool) -> usize {
 }
 
 #[test]
-fn clients_are_told_as_many_configs_as_apache_kafka_4_3_has() {
+fn clients_are_told_as_many_configs_as_apache_kafka_4_4_has() {
     let counts = RESOURCES.map(|resource| count(resource, |_| true));
-    assert_eq!(counts, [33, 340, 3, 17]);
+    assert_eq!(counts, [37, 350, 3, 21]);
     let modes = [Mode::ReadOnly, Mode::ClusterWide, Mode::PerBroker, Mode::PerListener];
     let by_mode = modes.map(|mode| count(ResourceType::Broker, |def| def.mode == mode));
-    assert_eq!(by_mode, [241, 62, 26, 11]);
+    assert_eq!(by_mode, [246, 67, 26, 11]);
     assert_eq!(count(ResourceType::Broker, ConfigDef::is_sensitive), 10);
 }
 

@@ -70,8 +70,8 @@ fn a_directory_formatted_for_another_version_is_refused() {
     let level = |feature_level| FeatureLevelRecord { name: "metadata.version".into(), feature_level }.into();
     let activate = |records: &[MetadataRecord], unstable| World::empty().controller.activate(records, unstable);
     assert!(matches!(activate(&[level(6)], false), Err(ActivationError::Level(_))));
-    assert!(matches!(activate(&[level(31)], false), Err(ActivationError::Level(_))));
-    assert!(activate(&[level(31)], true).is_ok());
+    assert!(matches!(activate(&[level(34)], false), Err(ActivationError::Level(_))));
+    assert!(activate(&[level(34)], true).is_ok());
     assert_eq!(activate(&[], false), Err(ActivationError::NoLevel));
 }
 

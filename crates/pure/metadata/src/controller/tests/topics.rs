@@ -51,11 +51,11 @@ fn the_answer_says_what_was_made() {
 }
 
 #[test]
-fn the_answer_has_all_33_configs_with_their_sources() {
+fn the_response_has_all_37_configs_with_their_sources() {
     let mut world = World::up();
     let configs = world.create(with_configs("t", &[("retention.ms", Some("5"))])).configs.unwrap();
     let kafkas: Vec<_> = configs.iter().filter(|c| !c.name.to_text().starts_with("milena.")).collect();
-    assert_eq!(kafkas.len(), 33);
+    assert_eq!(kafkas.len(), 37);
     let retention = kafkas.iter().find(|c| c.name == "retention.ms").unwrap();
     assert_eq!((retention.value.as_ref().unwrap().to_text().as_ref(), retention.config_source), ("5", 1));
     let segment = kafkas.iter().find(|c| c.name == "segment.bytes").unwrap();
