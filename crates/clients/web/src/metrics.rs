@@ -96,7 +96,7 @@ fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
     let help = "Records in partitions that the group consumes but has no committed offset for";
     let uncommitted: Value = |it| if it.committed.is_some() { Some(0) } else { it.uncommitted };
     per_topic(snapshot, out.gauges("milena_consumergroup_uncommitted_records", help), |_| true, uncommitted);
-    let help = "Records that reached a share group's delivery limit since its share coordinators last moved";
+    let help = "Records that a share group dropped without a dead letter since its share coordinators last moved";
     per_topic(snapshot, out.gauges("milena_consumergroup_dropped_records", help), is_committed, |it| it.dropped);
 
     let mut family = out.gauges("kafka_consumergroup_members", "Members of the group");

@@ -36,8 +36,8 @@ pub(super) fn describe(problem: &ClientProblem) -> (Sentence, Sentence) {
             (what, say!["retention or a trim moved the log start offset past the committed offset"])
         }
         ClientProblem::DeliveryLimitReached(groups) => (
-            lost_records(groups, " reached the delivery limit in share ", ""),
-            say!["every delivery attempt was released or timed out, so these records will not be delivered again"],
+            lost_records(groups, " will not be delivered again in share ", ""),
+            say!["they reached the delivery limit, or were rejected and did not reach the group's dead-letter topic"],
         ),
         ClientProblem::OffsetsBeyondEnd(all) => beyond_end(all),
         ClientProblem::Abandoned(ids) => (
@@ -86,8 +86,8 @@ pub(super) fn advise(remedy: &ClientRemedy) -> Sentence {
             ];
         }
         ClientRemedy::InspectDroppedRecords { group } => format!(
-            "check the consumers for processing errors. {} lists the partitions, and their leaders log the offsets. If \
-             processing is only slow, increase the group's share.record.lock.duration.ms",
+            "check the consumers for processing errors. {} lists the partitions, and their leaders log the offsets and \
+             the cause. If processing is only slow, increase the group's share.record.lock.duration.ms",
             describe_command(group)
         ),
         ClientRemedy::ResetBeyondEnd { first, others } => {

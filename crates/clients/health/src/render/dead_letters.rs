@@ -23,6 +23,10 @@ pub(super) fn advise(DeadLetterFault { group, topic, kind }: &DeadLetterFault) -
         DeadLetterFaultKind::Missing => format!("milena topic create {topic} --config {ENABLE}=true"),
         DeadLetterFaultKind::NotEnabled => format!("milena config alter topic {topic} --set {ENABLE}=true"),
         DeadLetterFaultKind::NeedsKeys => format!("milena config alter group {group} --set {COPY_RECORDS}=true"),
+        DeadLetterFaultKind::Denied => {
+            let check = format!("`milena acl check User:BROKER write topic {topic}`");
+            return say!["allow the brokers' user to write to it. ", name(&check), " shows what denies it"];
+        }
         DeadLetterFaultKind::Stalled { .. } | DeadLetterFaultKind::Unknown => format!("milena topic describe {topic}"),
         DeadLetterFaultKind::InvalidName | DeadLetterFaultKind::WrongPrefix { .. } => {
             format!("milena config alter group {group} --set {TOPIC_NAME}=TOPIC")

@@ -133,8 +133,8 @@ impl GroupReport {
         let DeadLetterTopic { name, fault } = self.dead_letters.as_ref()?;
         Some(match fault {
             None => format!("Failed records go to the dead-letter topic {name}."),
-            Some(DeadLetterFaultKind::Stalled { reason }) => {
-                format!("Failed records are waiting for the dead-letter topic {name}, because {reason}.")
+            Some(fault @ (DeadLetterFaultKind::Stalled { .. } | DeadLetterFaultKind::Denied)) => {
+                format!("Failed records are waiting for the dead-letter topic {name}, because {fault}.")
             }
             Some(fault) => {
                 format!("Failed records are dropped: the dead-letter topic {name} is unusable, because {fault}.")

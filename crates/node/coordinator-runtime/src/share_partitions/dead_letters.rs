@@ -59,7 +59,7 @@ pub struct DeadLetters {
     writers: Mutex<Vec<Writer>>,
     counts: Mutex<SortedMap<Arc<str>, DeadLetterCounts>>,
     /// Why the writers of these groups have made no progress for a while.
-    stalls: Mutex<SortedMap<Arc<str>, String>>,
+    stalls: Mutex<SortedMap<Arc<str>, DeadLetterFaultKind>>,
     log_limit: LogLimit,
     /// Wakes the worker that calls [`SharePartitionManager::write_dead_letters`].
     pub notify: Arc<Notify>,
@@ -96,9 +96,9 @@ impl DeadLetters {
     /// The groups that wait for their dead letters on this broker.
     #[must_use]
     pub fn stalls(&self, image: &Image) -> Vec<DeadLetterFault> {
-        let fault = |(group, reason): (&Arc<str>, &String)| {
-            let (topic, reason) = (DeadLetterQueue::of(image, group)?.topic.to_owned(), reason.clone());
-            Some(DeadLetterFault { group: group.to_string(), topic, kind: DeadLetterFaultKind::Stalled { reason } })
+        let fault = |(group, kind): (&Arc<str>, &DeadLetterFaultKind)| {
+            let topic = DeadLetterQueue::of(image, group)?.topic.to_owned();
+            Some(DeadLetterFault { group: group.to_string(), topic, kind: kind.clone() })
         };
         self.stalls.lock().iter().filter_map(fault).collect()
     }
@@ -133,7 +133,7 @@ struct Writer {
     backoff: ExponentialBackoff,
     progress_at: Monotonic,
     /// The last failure, once there has been no progress for [`WARN_AFTER_MS`].
-    stall: Option<String>,
+    stall: Option<DeadLetterFaultKind>,
 }
 
 enum State {
@@ -151,7 +151,13 @@ enum Size {
 enum Failure {
     /// Trying again cannot help, so the records are archived without dead letters.
     Permanent(String),
-    Transient(String),
+    Transient(DeadLetterFaultKind),
+}
+
+impl Failure {
+    fn transient(reason: impl Into<String>) -> Self {
+        Self::Transient(DeadLetterFaultKind::Stalled { reason: reason.into() })
+    }
 }
 
 impl Writer {
@@ -219,12 +225,15 @@ impl Writer {
         let topic = find_or_create(&image, queue.topic, reach, now)?;
         let index = self.share.key.partition % topic.partitions.len().max(1) as i32;
         let leader = topic.partitions.get(&index).and_then(|partition| partition.leader);
-        let leader = leader.ok_or_else(|| Failure::Transient(format!("its partition {index} has no leader")))?;
+        let leader = leader.ok_or_else(|| Failure::transient(format!("its partition {index} has no leader")))?;
 
         let config = TopicConfig::new(layers, image.configs.topic(queue.topic).map_or(&Overrides::new(), |it| it));
         let bytes_max = config.max_message_bytes as usize;
         let copies = queue.copies_records && !matches!(self.size, Size::OneWithoutRecord);
-        let records = batch::build(&self.share, letters, copies, bytes_max, now).map_err(Failure::Transient)?;
+        let records = batch::build(&self.share, letters, copies, bytes_max, now).map_err(Failure::transient)?;
+        if records.len() > bytes_max {
+            return Err(Failure::transient("its max.message.bytes is too small for any dead letter"));
+        }
         let partition_data = vec![PartitionProduceData { index, records: Some(Records::Bytes(records.into())) }];
         let topic_data =
             vec![TopicProduceData { name: queue.topic.to_owned().into(), topic_id: topic.id, partition_data }];
@@ -256,7 +265,10 @@ impl Writer {
             return Ok(());
         }
         counts.failed_requests += 1;
-        let code = code.map_err(|error| Failure::Transient(error.to_string()))?;
+        let code = code.map_err(|error| Failure::transient(error.to_string()))?;
+        if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+            return Err(Failure::Transient(DeadLetterFaultKind::Denied));
+        }
         let reason = format!("its leader returned {code}");
         if [ErrorCode::INVALID_RECORD, ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE].contains(&code) {
             self.size = match self.size {
@@ -265,7 +277,7 @@ impl Writer {
                 Size::Letters(_) => Size::OneWithoutRecord,
             };
         }
-        Err(Failure::Transient(reason))
+        Err(Failure::transient(reason))
     }
 
     fn finish_attempt(
@@ -288,9 +300,10 @@ impl Writer {
                 "dropping records, because the dead-letter topic cannot take them"
             ),
             Err(Failure::Permanent(_)) => {}
-            Err(Failure::Transient(reason)) => {
-                self.stall = (now.mono >= self.progress_at.plus_ms(WARN_AFTER_MS)).then(|| reason.clone());
+            Err(Failure::Transient(fault)) => {
+                self.stall = (now.mono >= self.progress_at.plus_ms(WARN_AFTER_MS)).then(|| fault.clone());
                 if self.stall.is_some() && may_log() {
+                    let reason = fault.to_string();
                     tracing::warn!(target: LOG_TARGET, group, ?source, reason, "cannot write to the dead-letter topic; retrying");
                 }
                 self.state = State::Due(now.mono.plus_ms(self.backoff.next_ms()));
@@ -318,5 +331,5 @@ fn find_or_create<'a>(
     let topic = InternalTopic { name: name.into(), partitions: -1, replication_factor: -1, configs: configs.into() };
     reach.new_topics.request_internal_topic(&topic, TIMEOUT_MS, now.mono);
     let failure = reach.new_topics.failures().text(&[topic.name]).unwrap_or_default();
-    Err(Failure::Transient(format!("it has not been created yet{failure}")))
+    Err(Failure::transient(format!("it has not been created yet{failure}")))
 }

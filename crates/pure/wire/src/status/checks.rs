@@ -274,6 +274,9 @@ pub enum DeadLetterFaultKind {
     /// The topic is usable, so the broker keeps trying, and the group waits.
     #[error("{reason}")]
     Stalled { reason: String },
+    /// The group waits in this case, too.
+    #[error("the brokers lack the Write permission for it")]
+    Denied,
     #[error("of a reason that this version does not know")]
     Unknown,
 }

@@ -102,6 +102,7 @@ enums! {
         5: NotEnabled,
         6: NeedsKeys,
         7: Stalled { 0: reason },
+        8: Denied,
     }
     DirectoryFault {
         1: MetaPropertiesMissing { 0: dir },

@@ -90,6 +90,20 @@ fn a_record_is_copied_unless_the_topic_cannot_take_it() {
 }
 
 #[test]
+fn records_wait_while_the_topic_is_too_small_for_any_letter() {
+    let s = sharing(&[]);
+    s.set(COPY, "true");
+    s.node.topic("dlq.t", 1, &[ENABLED, ("max.message.bytes", "100")]);
+    reject(&s, batch(&["a"]));
+    (0..40).for_each(|_| s.node.pass_ms(1000));
+    let stalls = s.node.node.coordinators.share_partitions.dead_letters.stalls(&s.node.node.image());
+    assert!(stalls[0].kind.to_string().contains("max.message.bytes"), "{stalls:?}");
+    s.node.ask(1, &crate::tiers::changed_configs("dlq.t", &[("max.message.bytes", "1000")]));
+    (0..20).for_each(|_| s.node.pass_ms(100));
+    assert_eq!((copied(&s), dropped(&s)), (vec![Some("a".into())], 0));
+}
+
+#[test]
 fn a_record_above_the_default_message_size_is_copied_if_the_topic_takes_it() {
     let s = sharing(&[("message.max.bytes", "3000000")]);
     s.set(COPY, "true");
