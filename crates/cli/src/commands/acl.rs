@@ -101,7 +101,7 @@ fn joined(parts: &[&str]) -> String {
 struct Who {
     /// The principal, such as User:app; 'User:*' matches all users
     principal: String,
-    /// Match only this client IP address; a deny ACL can also name a CIDR range
+    /// The client's IP address; an ACL can also name a CIDR range, but `check` needs one address
     #[arg(long, value_name = "ADDRESS")]
     from: Option<acl::Host>,
 }

@@ -26,7 +26,7 @@ impl Network {
         }
         let mut octets = address.splitn(4, '.').map(decimal);
         let address = [octets.next()??, octets.next()??, octets.next()??, octets.next()??];
-        Some(Self(address.into(), decimal(bits).filter(|bits| *bits <= 32)?.into()))
+        Some(Self(address.into(), decimal(bits).filter(|count| *count <= 32 && bits.len() <= 2)?.into()))
     }
 
     #[must_use]

@@ -134,7 +134,8 @@ fn a_range_applies_to_exactly_its_addresses_and_grants_nothing_before_4_4_iv1() 
 
 #[test]
 fn malformed_ranges_are_invalid_hosts() {
-    let ranges = "127.0.0.0/33 127.0.0/24 1.2.3.4.5/8 256.0.0.0/8 localhost/8 ::ffff:127.0.0.0/120 ::/129 1.2.3.4/ /";
+    let ranges =
+        "1.2.3.4/33 1.2.3.4/024 1.2.3/24 1.2.3.4.5/8 256.0.0.0/8 localhost/8 ::ffff:127.0.0.0/120 ::/129 1.2.3.4/ /";
     for host in ranges.split(' ').chain([""]) {
         assert!(!is_valid_host(host), "{host}");
     }
