@@ -30,6 +30,9 @@ pub(crate) async fn check_support<'a>(
     if outdated.is_empty() {
         return Ok(());
     }
-    let message = format!("{MIN_INSYNC_RACKS} needs a newer release of Milena on broker {}", human::list(&outdated));
+    let message = format!(
+        "{MIN_INSYNC_RACKS} is not supported by broker {}, which runs Apache Kafka or Milena 0.1.0",
+        human::list(&outdated)
+    );
     Err(Refusal { code: ErrorCode::INVALID_CONFIG, message }.into())
 }
