@@ -70,10 +70,13 @@ fn a_follower_that_cannot_log_in_says_so_once_and_is_never_called_well() {
 #[test]
 fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one() {
     let mut site = Site::of(&[1], &[]);
-    site.add(2, BROKER, &format!("metadata.log.dir={}", site.path(2, "data").display()));
+    let data = site.path(2, "data");
+    site.add(2, BROKER, &format!("metadata.log.dir={}\nlog.flush.offset.checkpoint.interval.ms=100", data.display()));
     site.wait_for_brokers(2);
-    site.create("orders", "--replica-assignment 1:2");
+    site.create("orders", "--replica-assignment 1:2 --config flush.messages=1");
     site.produce("orders", "a\n");
+    // A sync that is still due would fail without the partition's directory, and stop the node.
+    site.until(|| fs::read_to_string(data.join("recovery-point-offset-checkpoint")).ok()?.find("orders 0 1"));
     site.ok("cluster can-stop 1 --wait");
     succeeds(&format!("rm -rf {}/*", site.path(2, "data").display()), "");
     let output = site.run("cluster can-stop 1", "");
