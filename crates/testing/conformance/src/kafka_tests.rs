@@ -31,11 +31,11 @@ const SAMPLE: usize = 30;
 
 /// Run Apache Kafka's own integration tests against Milena
 ///
-/// Builds Milena, and runs the published tests of Apache Kafka 4.3.1 that need brokers. Fails if a test that is listed
+/// Builds Milena, and runs the published tests of Apache Kafka 4.4.0 that need brokers. Fails if a test that is listed
 /// as failing passes, or if one fails that is not: crates/testing/conformance/suites/kafka-tests/results.tsv is the
 /// list.
 ///
-/// Needs Java 17, Maven and MIT's KDC. A full run takes more than an hour.
+/// Needs Java 17, Maven and MIT's KDC. A full run takes more than an hour with one job.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask kafka-tests --only TopicCommandTest,testListTopics\n  \
                         cargo xtask kafka-tests --list --only Admin\n  cargo xtask kafka-tests --record")]
@@ -46,6 +46,9 @@ pub struct Options {
     /// Only tests that start at most this many brokers
     #[arg(long, default_value_t = 6, value_name = "N")]
     brokers: u32,
+    /// Run this many tests at a time. They mostly wait, but some fail on an overloaded machine
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=8))]
+    jobs: u16,
     /// Also the classes of which nothing is known but that Milena lacks what they test
     #[arg(long)]
     all: bool,
@@ -91,7 +94,7 @@ impl Options {
         };
         let folder = tempfile::Builder::new().prefix("milena-kafka-tests-").tempdir()?;
         let begin = Instant::now();
-        let run = jvm::run(&jars, &subject, &tests, folder.path())?;
+        let run = jvm::run(&jars, &subject, &tests, self.jobs, folder.path())?;
         let count = |kind: fn(&Seen) -> bool| run.values().filter(|seen| kind(seen)).count();
         let failed = count(|seen| matches!(seen, Seen::Failed(_)));
         let differences = if self.against_kafka { Vec::new() } else { record.differences(&run) };
@@ -149,12 +152,12 @@ pub fn run_sample(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Res
     }
     ensure!(tests.len() >= SAMPLE, "only {} tests are known to pass: the list does not fit {VERSION}", tests.len());
     let subject = milena(milena_binary)?;
-    let mut run = jvm::run(&jars, &subject, &tests, folder)?;
+    let mut run = jvm::run(&jars, &subject, &tests, 1, folder)?;
     // Some tests race with the cluster, and fail now and then on Apache Kafka, too. A fault fails again.
     tests.retain(|test| matches!(run.get(&(test.class.clone(), test.method.clone())), Some(Seen::Failed(_))));
     if !tests.is_empty() {
         println!("{} of them again", tests.len());
-        run.extend(jvm::run(&jars, &subject, &tests, folder)?);
+        run.extend(jvm::run(&jars, &subject, &tests, 1, folder)?);
     }
     match record.differences(&run)[..] {
         [] => Ok(format!("{SAMPLE} of Apache Kafka's own tests pass")),

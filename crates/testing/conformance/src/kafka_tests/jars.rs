@@ -13,7 +13,7 @@ use std::{
 use anyhow::{Context, Result};
 use testkit::{
     cache,
-    kafka::{LOG4J, VERSION},
+    kafka::{LOG4J, PREVIOUS, VERSION},
     maven, process,
 };
 
@@ -35,14 +35,19 @@ const TESTED: &[&str] = &[
     "kafka-transaction-coordinator",
     "kafka-coordinator-common",
 ];
+/// The modules of [`TESTED`] that have no third jar with the classes that tests share.
+const WITHOUT_FIXTURES: &[&str] = &["kafka_2.13", "kafka-tools", "kafka-transaction-coordinator"];
 /// Modules of which we need only the jar itself.
-const HELPERS: &[&str] =
-    &["kafka-test-common-runtime", "kafka-test-common-internal-api", "kafka-test-common-util", "kafka-streams"];
+const HELPERS: &[&str] = &["kafka-test-common-runtime", "kafka-test-common-internal-api", "kafka-streams"];
+/// Modules and classifiers that we could only obtain for the [`PREVIOUS`] release. They run on the current libraries.
+const FROM_PREVIOUS: &[(&str, &str)] = &[("kafka-test-common-util", ""), ("kafka-clients-integration-tests", "test")];
+const WITHOUT_DEPENDENCIES: &str =
+    "<exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>";
 /// What the tests use besides; Kafka's poms do not name the dependencies of tests.
 const LIBRARIES: &[(&str, &str, &str)] = &[
-    ("org.junit.jupiter", "junit-jupiter", "5.13.1"),
-    ("org.junit.platform", "junit-platform-console", "1.13.1"),
-    ("org.junit.platform", "junit-platform-suite-engine", "1.13.1"),
+    ("org.junit.jupiter", "junit-jupiter", "5.14.4"),
+    ("org.junit.platform", "junit-platform-console", "1.14.4"),
+    ("org.junit.platform", "junit-platform-suite-engine", "1.14.4"),
     ("junit", "junit", "4.13.2"),
     ("org.mockito", "mockito-core", "5.20.0"),
     ("org.mockito", "mockito-junit-jupiter", "5.20.0"),
@@ -51,7 +56,6 @@ const LIBRARIES: &[(&str, &str, &str)] = &[
     ("com.github.ben-manes.caffeine", "caffeine", "3.2.0"),
     ("org.apache.httpcomponents", "httpclient", "4.5.14"),
     ("com.yammer.metrics", "metrics-core", "2.2.0"),
-    ("com.fasterxml.jackson.dataformat", "jackson-dataformat-yaml", "2.21.2"),
     ("org.apache.logging.log4j", "log4j-slf4j-impl", LOG4J),
     ("org.apache.logging.log4j", "log4j-core", LOG4J),
     ("org.apache.logging.log4j", "log4j-1.2-api", LOG4J),
@@ -165,8 +169,15 @@ fn pom() -> String {
     for module in HELPERS {
         add(kafka, module, VERSION, "");
     }
-    for module in TESTED.iter().chain(&["kafka-clients-integration-tests"]) {
+    for module in TESTED {
         add(kafka, module, VERSION, "<classifier>test</classifier>");
+        if !WITHOUT_FIXTURES.contains(module) {
+            add(kafka, module, VERSION, "<classifier>test-fixtures</classifier>");
+        }
+    }
+    add(kafka, "kafka-streams", VERSION, "<classifier>test-fixtures</classifier>");
+    for (module, classifier) in FROM_PREVIOUS {
+        add(kafka, module, PREVIOUS, &format!("<classifier>{classifier}</classifier>{WITHOUT_DEPENDENCIES}"));
     }
     for module in TESTED {
         add(kafka, module, VERSION, "");

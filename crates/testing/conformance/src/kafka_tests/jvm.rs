@@ -2,13 +2,15 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    env, fs,
+    env, fs, panic,
     path::Path,
     sync::OnceLock,
+    thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::{ports::reserve_range, process};
 
@@ -38,39 +40,82 @@ pub(super) struct Subject {
     pub(super) command: Vec<String>,
 }
 
-/// Runs `tests`. Failed ones leave the logs of their nodes in `work/failed`.
-pub(super) fn run(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Result<BTreeMap<Name, Seen>> {
-    fs::create_dir_all(work)?;
-    let begin = Instant::now();
-    let mut all = BTreeMap::new();
-    let mut batches: VecDeque<Vec<&Test>> = tests.chunks(TOGETHER).map(<[&Test]>::to_vec).collect();
-    while let Some(batch) = batches.pop_front() {
-        let (seen, end) = run_one(jars, subject, &batch, work)?;
-        let missing: Vec<&Test> =
-            batch.iter().copied().filter(|test| !seen.contains_key(&name(&test.class, &test.method))).collect();
-        for (test, seen) in &seen {
-            if let Seen::Failed(why) = seen {
-                println!("{}#{} fails: {why}", test.0, test.1);
+/// Runs `tests` in `jobs` JVMs at a time. Failed tests leave the logs of their nodes in `work/failed`.
+pub(super) fn run(
+    jars: &Jars,
+    subject: &Subject,
+    tests: &[&Test],
+    jobs: u16,
+    work: &Path,
+) -> Result<BTreeMap<Name, Seen>> {
+    let batches = tests.chunks(TOGETHER).map(<[&Test]>::to_vec).collect();
+    let run = Run {
+        jars,
+        subject,
+        total: tests.len(),
+        begin: Instant::now(),
+        batches: Mutex::new(batches),
+        results: Mutex::default(),
+    };
+    let ports = ports(jobs)?;
+    thread::scope(|scope| {
+        let run = &run;
+        let spawn =
+            |(job, ports): (usize, String)| scope.spawn(move || run.work(&ports, &work.join(format!("job-{job}"))));
+        let threads: Vec<_> = ports.into_iter().enumerate().map(spawn).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().unwrap_or_else(|panic| panic::resume_unwind(panic)))
+    })?;
+    Ok(run.results.into_inner())
+}
+
+/// The state that the jobs of a run share.
+struct Run<'a> {
+    jars: &'a Jars,
+    subject: &'a Subject,
+    total: usize,
+    begin: Instant,
+    batches: Mutex<VecDeque<Vec<&'a Test>>>,
+    results: Mutex<BTreeMap<Name, Seen>>,
+}
+
+impl Run<'_> {
+    /// Runs batches until none is left.
+    fn work(&self, ports: &str, work: &Path) -> Result<()> {
+        fs::create_dir_all(work)?;
+        loop {
+            let Some(batch) = self.batches.lock().pop_front() else { return Ok(()) };
+            let (mut seen, end) = run_one(self.jars, self.subject, &batch, ports, work)?;
+            let missing: Vec<&Test> =
+                batch.iter().copied().filter(|test| !seen.contains_key(&name(&test.class, &test.method))).collect();
+            match missing[..] {
+                [test] if batch.len() == 1 => {
+                    seen.insert(name(&test.class, &test.method), Seen::Failed(format!("its JVM exited: {end}")));
+                }
+                // One of these tests made the JVM exit. Each gets its own JVM, to find out which.
+                _ => missing.iter().rev().for_each(|test| self.batches.lock().push_front(vec![test])),
             }
-        }
-        all.extend(seen);
-        match missing[..] {
-            [test] if batch.len() == 1 => {
-                println!("{}#{} ends its JVM: {end}", test.class, test.method);
-                all.insert(name(&test.class, &test.method), Seen::Failed(end));
+            for ((class, method), seen) in &seen {
+                if let Seen::Failed(why) = seen {
+                    println!("{class}#{method} fails: {why}");
+                }
             }
-            // One of them has ended the JVM. Each gets one of its own, to see which.
-            _ => missing.iter().rev().for_each(|test| batches.push_front(vec![test])),
-        }
-        if tests.len() > TOGETHER {
-            println!("{} of {} tests after {:.0} s", all.len(), tests.len(), begin.elapsed().as_secs_f64());
+            let mut results = self.results.lock();
+            results.extend(seen);
+            if self.total > TOGETHER {
+                println!("{} of {} tests after {:.0} s", results.len(), self.total, self.begin.elapsed().as_secs_f64());
+            }
         }
     }
-    Ok(all)
 }
 
 /// Runs one JVM; returns the results, and how it ended.
-fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Result<(BTreeMap<Name, Seen>, String)> {
+fn run_one(
+    jars: &Jars,
+    subject: &Subject,
+    tests: &[&Test],
+    ports: &str,
+    work: &Path,
+) -> Result<(BTreeMap<Name, Seen>, String)> {
     let results = work.join("results.tsv");
     fs::write(&results, "")?;
     let mut java = jars.java();
@@ -79,7 +124,7 @@ fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Resu
         .arg("--config=junit.jupiter.extensions.autodetection.enabled=true")
         .args(tests.iter().map(|test| format!("--select-method={}", test.selector)))
         .env("NODE", subject.command.join("\n"))
-        .env("PORTS", ports()?)
+        .env("PORTS", ports)
         .env("WORK", work)
         .env("RESULTS", &results);
     let end = match process::run(&mut java, "", TEST_TIMEOUT * (tests.len() as u32 + 1)) {
@@ -115,14 +160,21 @@ fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Resu
     Ok((seen, end))
 }
 
-/// Where nodes listen. A reservation lasts until this process exits, so all JVMs share one.
-fn ports() -> Result<&'static str> {
-    static PORTS: OnceLock<String> = OnceLock::new();
-    if let Some(ports) = PORTS.get() {
-        return Ok(ports);
-    }
-    let ports = env::var("PORTS").or_else(|_| reserve_range(500))?;
-    Ok(PORTS.get_or_init(|| ports))
+/// The port range of each job. A reservation lasts until this process exits, so all runs share one.
+fn ports(jobs: u16) -> Result<Vec<String>> {
+    static RESERVED: OnceLock<String> = OnceLock::new();
+    let range = match RESERVED.get() {
+        Some(range) => range,
+        None => {
+            let range = env::var("PORTS").or_else(|_| reserve_range(500))?;
+            RESERVED.get_or_init(|| range)
+        }
+    };
+    let bounds = range.split_once('-').and_then(|(low, high)| low.parse::<u16>().ok().zip(high.parse::<u16>().ok()));
+    let (low, high) = bounds.with_context(|| format!("PORTS must be LOW-HIGH, not {range}"))?;
+    let each = high.saturating_sub(low) / jobs;
+    ensure!(each > 0, "the port range {range} is too small for {jobs} jobs");
+    Ok((0..jobs).map(|job| format!("{}-{}", low + job * each, low + (job + 1) * each - 1)).collect())
 }
 
 fn name(class: &str, method: &str) -> Name {

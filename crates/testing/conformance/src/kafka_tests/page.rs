@@ -11,7 +11,8 @@ const TOP: &str = "\
 
 # Kafka compatibility test results
 
-These are the results of running the broker integration tests of Apache Kafka 4.3.1, unmodified, against Milena.
+These are the results of running the broker integration tests of Apache Kafka 4.4.0, unmodified, against Milena.
+The tests of the module `kafka-clients-integration-tests` are those of 4.3.1, run with the 4.4.0 clients.
 ";
 
 const SUBJECT_TABLE: &str = "

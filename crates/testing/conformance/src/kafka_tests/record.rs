@@ -42,6 +42,15 @@ pub(super) const CAPABILITIES: &[(&str, &str)] = &[
         "patterns",
         "Intentional: these tests expect that a consumer group with a pattern gets no partitions in its first heartbeat",
     ),
+    (
+        "last known replicas",
+        "Intentional: these tests expect only the last leader in `LastKnownELR`, but Milena waits for every replica \
+         that was in sync",
+    ),
+    (
+        "previous release",
+        "These client tests are from the previous release, and do not work with the current libraries",
+    ),
     ("unexplained", "Something else, which we have not examined yet"),
 ];
 
@@ -139,7 +148,8 @@ impl Record {
     }
 
     /// Takes over what passes and what cannot run. A failure changes nothing, but tells apart what is known of its
-    /// class. Once each of `tests` that belongs to a class has its line, that of the class goes.
+    /// class. Once each of `tests` that belongs to a class has its line, that of the class goes. So do the lines of
+    /// tests that are not among `tests`.
     pub(super) fn take(&mut self, run: &BTreeMap<Name, Seen>, tests: &[Test]) {
         for (name, seen) in run {
             let now = match (seen, self.0.get(name)) {
@@ -159,6 +169,8 @@ impl Record {
             };
             self.0.insert(name.clone(), now);
         }
+        let existing: BTreeSet<(&str, &str)> = tests.iter().map(|test| (&*test.class, &*test.method)).collect();
+        self.0.retain(|(class, method), _| method == "*" || existing.contains(&(class, method)));
         let has_line = |test: &Test| self.0.contains_key(&(test.class.clone(), test.method.clone()));
         let open: BTreeSet<&str> = tests.iter().filter(|test| !has_line(test)).map(|test| &*test.class).collect();
         let classes = run.keys().map(|(class, _)| class).filter(|class| !open.contains(&***class));
@@ -215,6 +227,8 @@ mod tests {
         let lines = record.0.iter().map(|((_, method), known)| (&**method, known.word())).collect::<Vec<_>>();
         let all = [("another", "not run"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
         assert_eq!(lines, all);
+        record.take(&run(&[]), &tests(&["good"]));
+        assert_eq!(record, Record::parse("Test\tgood\tpass\n").unwrap(), "Kafka has removed the other tests");
     }
 
     #[test]

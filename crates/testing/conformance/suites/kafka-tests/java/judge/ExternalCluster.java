@@ -10,8 +10,10 @@ import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.requests.DescribeAclsResponse;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
+import org.apache.kafka.common.security.scram.ScramLoginModule;
 import org.apache.kafka.common.test.ClusterInstance;
 import org.apache.kafka.common.test.JaasUtils;
+import org.apache.kafka.common.test.SslManager;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
 import org.apache.kafka.metadata.storage.Formatter;
@@ -21,11 +23,14 @@ import org.apache.kafka.server.common.MetadataVersion;
 import org.apache.kafka.server.fault.FaultHandlerException;
 
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
 import java.io.PrintStream;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -38,8 +43,16 @@ import java.util.stream.Stream;
 
 /** A ClusterInstance whose nodes are external processes. */
 public final class ExternalCluster extends Cluster implements ClusterInstance {
+    /** The harness's own listener on a broker whose client listener uses TLS. */
+    private static final String HARNESS_LISTENER = "HARNESS";
+    private static final String ADMIN_LOGIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+        + " username=\"" + JaasUtils.KAFKA_PLAIN_ADMIN + "\""
+        + " password=\"" + JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD + "\"";
+
     private final ClusterConfig config;
     private final boolean combined;
+    private SslManager tls;
+    private Map<String, Object> serverTls;
     private boolean formatted;
     private boolean started;
     private Map<Integer, KafkaBroker> brokerMocks;
@@ -79,7 +92,8 @@ public final class ExternalCluster extends Cluster implements ClusterInstance {
             Node n = new Node(id, brokerIds.contains(id), controllerIds.contains(id), dir);
             if (n.broker) n.ports.put(config.brokerListenerName().value(), n.wirePort = n.brokerPort = freePort());
             if (n.controller) n.ports.put(config.controllerListenerName().value(), n.controllerPort = freePort());
-            if (config.brokerSecurityProtocol() == SecurityProtocol.SASL_PLAINTEXT) {
+            if (n.broker && usesTls(config.brokerSecurityProtocol())) n.wirePort = freePort();
+            if (usesSasl(config.brokerSecurityProtocol())) {
                 n.wireUser = JaasUtils.KAFKA_PLAIN_ADMIN;
                 n.wirePassword = JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD;
             }
@@ -120,6 +134,7 @@ public final class ExternalCluster extends Cluster implements ClusterInstance {
         if (n.broker) listeners.add(brokerListener + "://" + Settings.HOST + ":" + n.brokerPort);
         if (n.controller) listeners.add(controllerListener + "://" + Settings.HOST + ":" + n.controllerPort);
         p.putIfAbsent("listeners", String.join(",", listeners));
+        if (usesTls(config.brokerSecurityProtocol()) || usesTls(config.controllerSecurityProtocol())) configureTls(n);
         p.putIfAbsent("inter.broker.listener.name", brokerListener);
         p.putIfAbsent("controller.listener.names", controllerListener);
         if (config.standalone()) p.put("controller.quorum.bootstrap.servers", quorum(false));
@@ -131,13 +146,34 @@ public final class ExternalCluster extends Cluster implements ClusterInstance {
         p.putIfAbsent("unstable.api.versions.enable", "true");
     }
 
+    private void configureTls(Node n) {
+        if (tls == null) {
+            tls = new SslManager();
+            serverTls = tls.createSslConfig();
+        }
+        HarnessCluster.text(serverTls).forEach(n.props::putIfAbsent);
+        if (n.wirePort == n.brokerPort) return;
+        SecurityProtocol protocol = n.wireUser == null ? SecurityProtocol.PLAINTEXT : SecurityProtocol.SASL_PLAINTEXT;
+        n.props.merge("listeners", "," + Cluster.listeners(Map.of(HARNESS_LISTENER, n.wirePort)), String::concat);
+        n.props.merge("listener.security.protocol.map", "," + HARNESS_LISTENER + ":" + protocol.name, String::concat);
+        jaas(n.props, protocol, HARNESS_LISTENER);
+    }
+
+    private static boolean usesTls(SecurityProtocol protocol) {
+        return protocol == SecurityProtocol.SSL || protocol == SecurityProtocol.SASL_SSL;
+    }
+
+    private static boolean usesSasl(SecurityProtocol protocol) {
+        return protocol == SecurityProtocol.SASL_PLAINTEXT || protocol == SecurityProtocol.SASL_SSL;
+    }
+
     private String quorum(boolean withIds) {
         return nodes.values().stream().filter(n -> n.controller)
             .map(n -> (withIds ? n.id + "@" : "") + Settings.HOST + ":" + n.controllerPort).collect(Collectors.joining(","));
     }
 
     private static void sasl(Map<String, String> p, SecurityProtocol protocol) {
-        if (protocol != SecurityProtocol.SASL_PLAINTEXT) return;
+        if (!usesSasl(protocol)) return;
         p.putIfAbsent("sasl.enabled.mechanisms", "PLAIN");
         p.putIfAbsent("sasl.mechanism.inter.broker.protocol", "PLAIN");
         p.putIfAbsent("sasl.mechanism.controller.protocol", "PLAIN");
@@ -147,12 +183,15 @@ public final class ExternalCluster extends Cluster implements ClusterInstance {
     }
 
     private static void jaas(Map<String, String> p, SecurityProtocol protocol, String listener) {
-        if (protocol != SecurityProtocol.SASL_PLAINTEXT) return;
-        String jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required"
-            + " username=\"" + JaasUtils.KAFKA_PLAIN_ADMIN + "\" password=\"" + JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD + "\""
+        if (!usesSasl(protocol)) return;
+        String jaas = ADMIN_LOGIN
             + " user_" + JaasUtils.KAFKA_PLAIN_ADMIN + "=\"" + JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD + "\""
             + " user_" + JaasUtils.KAFKA_PLAIN_USER1 + "=\"" + JaasUtils.KAFKA_PLAIN_USER1_PASSWORD + "\";";
-        p.putIfAbsent("listener.name." + listener.toLowerCase() + ".plain.sasl.jaas.config", jaas);
+        String prefix = "listener.name." + listener.toLowerCase();
+        p.putIfAbsent(prefix + ".plain.sasl.jaas.config", jaas);
+        if (p.getOrDefault("sasl.enabled.mechanisms", "").contains("SCRAM-SHA-256")) {
+            p.putIfAbsent(prefix + ".scram-sha-256.sasl.jaas.config", ScramLoginModule.class.getName() + " required;");
+        }
     }
 
     /** Kafka's own formatter, inside this JVM: writes meta.properties and bootstrap.checkpoint. */
@@ -204,7 +243,58 @@ public final class ExternalCluster extends Cluster implements ClusterInstance {
             else if (n.running && want.isEmpty()) awaitListening(n);
     }
 
+    @Override
+    public void restartBroker(int brokerId, Map<String, Object> overrides) {
+        Map<String, String> changed = HarnessCluster.text(overrides);
+        refusePlugins(changed);
+        shutdownBroker(brokerId);
+        node(brokerId).props.putAll(changed);
+        startReconfigured(node(brokerId));
+    }
+
+    @Override
+    public void restartBrokersWithSwappedClientListenerPorts(int firstId, int secondId) {
+        shutdownBroker(firstId);
+        shutdownBroker(secondId);
+        int firstPort = node(firstId).brokerPort;
+        moveClientListener(node(firstId), node(secondId).brokerPort);
+        moveClientListener(node(secondId), firstPort);
+        startReconfigured(node(firstId));
+        startReconfigured(node(secondId));
+    }
+
+    private void moveClientListener(Node n, int port) {
+        n.props.compute("listeners", (name, listeners) -> listeners.replace(":" + n.brokerPort, ":" + port));
+        if (n.wirePort == n.brokerPort) n.wirePort = port;
+        n.ports.put(config.brokerListenerName().value(), n.brokerPort = port);
+    }
+
+    private void startReconfigured(Node n) {
+        try {
+            n.writeConfig();
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+        brokerMocks = null;
+        startBroker(n.id);
+    }
+
     // ------------------------------------------------------------------ plain answers
+
+    @Override
+    public Map<String, Object> setClientSslConfig(Map<String, Object> configs) {
+        SecurityProtocol protocol = config.brokerSecurityProtocol();
+        if (!usesTls(protocol)) return configs;
+        Map<String, Object> props = new HashMap<>(configs);
+        props.putIfAbsent("security.protocol", protocol.name);
+        if (usesSasl(protocol)) {
+            props.putIfAbsent("sasl.mechanism", "PLAIN");
+            props.putIfAbsent("sasl.jaas.config", ADMIN_LOGIN + ";");
+        }
+        props.putAll(tls.createClientSslConfig());
+        props.put("ssl.endpoint.identification.algorithm", "");
+        return props;
+    }
 
     @Override
     public Type type() {

@@ -238,7 +238,7 @@ public final class HarnessCluster extends Cluster {
         return names;
     }
 
-    private static Map<String, String> text(Map<?, ?> properties) {
+    static Map<String, String> text(Map<?, ?> properties) {
         Map<String, String> m = new TreeMap<>();
         properties.forEach((k, v) -> {
             if (v instanceof Password s) m.put(k.toString(), s.value());

@@ -49,9 +49,11 @@ public final class Lister {
     private static void list(Class<?> c) {
         boolean harness = QuorumTestHarness.class.isAssignableFrom(c);
         int started = harness ? started(c) : 0;
-        TreeSet<String> lines = new TreeSet<>();
+        TreeSet<String> lines = new TreeSet<>(), signatures = new TreeSet<>();
         for (Class<?> k = c; k != null && k != Object.class; k = k.getSuperclass())
             for (Method m : k.getDeclaredMethods()) {
+                // An override without annotations removes an inherited test.
+                if (!signatures.add(m.getName() + Arrays.toString(m.getParameterTypes()))) continue;
                 int brokers = harness && (m.isAnnotationPresent(Test.class) || m.isAnnotationPresent(ParameterizedTest.class)) ? started : annotated(c, m);
                 // Kafka's own runs leave out what is marked as flaky.
                 if (brokers < 0 || m.isAnnotationPresent(Disabled.class) || m.isAnnotationPresent(Flaky.class)) continue;

@@ -38,9 +38,9 @@ final class RemoteStore {
     static final String LOG_FILTER = "info,milena_broker::handlers::fetch=debug,milena_broker::replicas::remote=debug";
     /** What a line says, and the copy: topic, partition, id of the topic, first offset, id of the copy. */
     private static final Pattern LINE = Pattern.compile(
-        " DEBUG (copied|deleted|sends) .* copy=(?:\\S*/)?(\\S+)-(\\d+)-([\\w-]{22})/(\\d{20})-([\\w-]{22})");
-    private static final Map<String, EventType> TYPES =
-        Map.of("copied", EventType.COPY_SEGMENT, "deleted", EventType.DELETE_SEGMENT, "sends", EventType.FETCH_SEGMENT);
+        " DEBUG (uploaded|deleted|sending) .* copy=(?:\\S*/)?(\\S+)-(\\d+)-([\\w-]{22})/(\\d{20})-([\\w-]{22})");
+    private static final Map<String, EventType> TYPES = Map.of(
+        "uploaded", EventType.COPY_SEGMENT, "deleted", EventType.DELETE_SEGMENT, "sending", EventType.FETCH_SEGMENT);
     private static final long PAUSE_MS = 20;
 
     private final int broker;

@@ -9,11 +9,12 @@ final class Settings {
     static final List<String> NODE = List.of(need("NODE").split("\n"));
     /** False with --against-kafka, whose brokers take their config file without a flag. */
     static final boolean IS_MILENA = NODE.contains("--config");
+    /** Only this JVM uses it. */
     static final Path WORK = Path.of(need("WORK"));
     /** The process id of each node, so that the runner can end those that outlive this JVM. */
     static final Path PIDS = WORK.resolve("pids");
     /** The logs and properties of the nodes of failed tests. */
-    static final Path FAILED = WORK.resolve("failed");
+    static final Path FAILED = WORK.resolveSibling("failed");
 
     /** The host's name, not its address, because some tests compare names. */
     static final String HOST = "localhost";
