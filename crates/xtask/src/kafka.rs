@@ -16,9 +16,9 @@ use testkit::{
     process::{self, Signal},
 };
 
-/// Run Apache Kafka 4.3.1: download it, start nodes and run its programs
+/// Run Apache Kafka 4.4.0: download it, start nodes and run its programs
 ///
-/// Needs Java 17 and Maven. Keeps everything in `$XDG_CACHE_HOME/milena/kafka-4.3.1` (or `~/.cache/…`), and nothing in
+/// Needs Java 17 and Maven. Keeps everything in `$XDG_CACHE_HOME/milena/kafka-4.4.0` (or `~/.cache/…`), and nothing in
 /// the repository.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {

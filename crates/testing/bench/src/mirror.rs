@@ -175,7 +175,5 @@ fn mirror_maker(source: &str, destination: &str, home: &Path) -> Result<Backgrou
     );
     let file = home.join("mirror-maker.properties");
     fs::write(&file, properties)?;
-    Background::start(
-        Kafka::fetch_with_mirror_maker()?.service("org.apache.kafka.connect.mirror.MirrorMaker").arg(file),
-    )
+    Background::start(Kafka::fetch_with_connect()?.service("org.apache.kafka.connect.mirror.MirrorMaker").arg(file))
 }

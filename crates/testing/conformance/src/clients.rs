@@ -125,10 +125,10 @@ pub enum Program {
 
 /// The clients, slowest first, so that the quick ones fill the gaps.
 pub const CLIENTS: &[Client] = &[
-    Client { name: "kafka-tools", version: "4.3.1", install: |_| KAFKA.kafka().map(Program::Tools) },
+    Client { name: "kafka-tools", version: "4.4.0", install: |_| KAFKA.kafka().map(Program::Tools) },
     Client { name: "kcat", version: "1.7.1", install: |_| KCAT.install().map(|_| Program::Kcat) },
     Client { name: "kafka-go", version: "0.4.51", install: install_go },
-    Client { name: "java", version: "4.3.1", install: install_java },
+    Client { name: "java", version: "4.4.0", install: install_java },
     Client { name: "kafkajs", version: "2.2.4", install: install_node },
     Client { name: "confluent-kafka", version: "2.16.1", install: |_| install_python("confluent.py") },
     Client { name: "kafka-python", version: "3.0.12", install: |_| install_python("kafka_python.py") },

@@ -25,11 +25,11 @@ use anyhow::{Context, Result, ensure};
 use cluster::{Cluster, Entry, Kind, Setup};
 use disks::Disks;
 use scenarios::{Length, Programs};
-use testkit::cluster::Quorum;
+use testkit::{cluster::Quorum, kafka};
 
 use crate::{
     clients,
-    dependencies::{KAFKA, KAFKA_NEWEST, KAFKA_TIERS},
+    dependencies::{KAFKA, KAFKA_3, KAFKA_PREVIOUS, KAFKA_TIERS},
     report::{Outcome, Report, Skip},
 };
 
@@ -78,6 +78,9 @@ pub struct Options {
     /// Run `faults`, `failover` and `chain` with Apache Kafka instead of Milena, to compare the pauses
     #[arg(long)]
     kafka: bool,
+    /// The release of the Apache Kafka nodes
+    #[arg(long, default_value = kafka::VERSION, value_name = "VERSION", conflicts_with = "tiers")]
+    pub(crate) kafka_release: Release,
     /// The cases of `failover`, separated by commas [default: all]
     #[arg(long, value_delimiter = ',', value_name = "CASE")]
     faults: Vec<failover::Case>,
@@ -89,6 +92,17 @@ pub struct Options {
     port: Option<u16>,
     #[command(flatten)]
     repair: repair::Options,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, clap::ValueEnum)]
+pub(crate) enum Release {
+    #[default]
+    #[value(name = kafka::VERSION)]
+    Current,
+    #[value(name = kafka::PREVIOUS)]
+    Previous,
+    #[value(name = kafka::BEFORE_4)]
+    Before4,
 }
 
 impl Options {
@@ -143,6 +157,10 @@ impl Options {
                 println!("skipped: it needs TLS and ACLs");
                 continue;
             }
+            if scenario == Scenario::Migration && self.kafka_release != Release::Current {
+                println!("skipped: it needs Apache Kafka {}", kafka::VERSION);
+                continue;
+            }
             if matches!(scenario, Scenario::Failover | Scenario::Migration) && self.tiers {
                 println!("skipped: its topics are not tiered");
                 continue;
@@ -157,10 +175,11 @@ impl Options {
 
     pub(crate) fn run_scenario(&self, scenario: Scenario, home: &Path) -> Result<String> {
         let is_migration = scenario == Scenario::Migration;
-        let kafka = match () {
-            () if is_migration => KAFKA_NEWEST.kafka()?,
-            () if self.tiers => KAFKA_TIERS.kafka()?,
-            () => KAFKA.kafka()?,
+        let kafka = match self.kafka_release {
+            Release::Current if self.tiers => KAFKA_TIERS.kafka()?,
+            Release::Current => KAFKA.kafka()?,
+            Release::Previous => KAFKA_PREVIOUS.kafka()?,
+            Release::Before4 => KAFKA_3.kafka()?,
         };
         if scenario == Scenario::Links && !self.inside {
             let status = network::run_inside("--inside")?;
@@ -181,7 +200,7 @@ impl Options {
         if let Some(previous) = &previous {
             ensure!(fs::read(previous)? != fs::read(&milena)?, "--previous and --milena are the same binary");
         }
-        let class_path = clients::compile_java(&kafka, home)?;
+        let class_path = clients::compile_java(&KAFKA.kafka()?, home)?;
         let entry = match (self.logins, self.tls || is_migration) {
             (false, false) => Entry::Open,
             (true, _) => Entry::Logins,

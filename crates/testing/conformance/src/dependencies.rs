@@ -17,8 +17,8 @@ use crate::{checks, kafka_tests, report::Skip, suite};
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(1200);
 
 pub const KAFKA: Dependency = Dependency::new("kafka", Source::Kafka(|| Kafka::fetch()?.with_class_archive()));
-pub const KAFKA_NEWEST: Dependency =
-    Dependency::new("kafka-newest", Source::Kafka(|| Kafka::fetch_release(kafka::NEWEST)?.with_class_archive()));
+pub const KAFKA_PREVIOUS: Dependency =
+    Dependency::new("kafka-previous", Source::Kafka(|| Kafka::fetch_release(kafka::PREVIOUS)?.with_class_archive()));
 pub const KAFKA_3: Dependency = Dependency::new("kafka-3", Source::Kafka(|| Kafka::fetch_release(kafka::BEFORE_4)));
 pub const KAFKA_STREAMS: Dependency = Dependency::new("kafka-streams", Source::Kafka(Kafka::fetch_with_streams));
 pub const KAFKA_CONNECT: Dependency = Dependency::new("kafka-connect", Source::Kafka(Kafka::fetch_with_connect));

@@ -16,9 +16,9 @@ use crate::{cache, maven, process};
 mod class_archive;
 
 /// The release that we compare Milena with.
-pub const VERSION: &str = "4.3.1";
-/// The newest release, whose messages, configs and feature levels Milena has.
-pub const NEWEST: &str = "4.4.0";
+pub const VERSION: &str = "4.4.0";
+/// The minor release before [`VERSION`].
+pub const PREVIOUS: &str = "4.3.1";
 /// The last release before 4.0, and the oldest whose directories Milena can use.
 pub const BEFORE_4: &str = "3.9.2";
 
@@ -44,7 +44,7 @@ rootLogger.appenderRef.stderr.ref = stderr
 pub const PROGRAMS: &[(&str, &str)] = &[
     ("broker-api-versions", "org.apache.kafka.tools.BrokerApiVersionsCommand"),
     ("cluster", "org.apache.kafka.tools.ClusterTool"),
-    ("configs", "kafka.admin.ConfigCommand"),
+    ("configs", "org.apache.kafka.tools.ConfigCommand"),
     ("console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
     ("console-producer", "org.apache.kafka.tools.ConsoleProducer"),
     ("console-share-consumer", "org.apache.kafka.tools.consumer.ConsoleShareConsumer"),
@@ -110,7 +110,7 @@ impl Kafka {
         Kafka::fetch_release(VERSION)
     }
 
-    /// Downloads another release: [`VERSION`], [`NEWEST`] or [`BEFORE_4`].
+    /// Downloads another release: [`VERSION`], [`PREVIOUS`] or [`BEFORE_4`].
     ///
     /// # Errors
     /// Fails if Maven cannot run or cannot download.
@@ -126,20 +126,14 @@ impl Kafka {
         Kafka::fetch_as(&format!("kafka-streams-{VERSION}"), VERSION, &["kafka-streams"])
     }
 
-    /// Downloads Kafka together with Kafka Connect and its connectors for files.
+    /// Downloads the [`PREVIOUS`] release together with Kafka Connect, its file connectors and MirrorMaker 2. We could
+    /// not obtain the current release of these connectors, and the previous ones do not run on the current libraries.
     ///
     /// # Errors
     /// Fails if Maven cannot run or cannot download.
     pub fn fetch_with_connect() -> Result<Kafka> {
-        Kafka::fetch_as(&format!("kafka-connect-{VERSION}"), VERSION, &["connect-runtime", "connect-file"])
-    }
-
-    /// Downloads Kafka together with MirrorMaker 2.
-    ///
-    /// # Errors
-    /// Fails if Maven cannot run or cannot download.
-    pub fn fetch_with_mirror_maker() -> Result<Kafka> {
-        Kafka::fetch_as(&format!("kafka-mirror-maker-{VERSION}"), VERSION, &["connect-runtime", "connect-mirror"])
+        let modules = ["connect-runtime", "connect-file", "connect-mirror"];
+        Kafka::fetch_as(&format!("kafka-connect-{PREVIOUS}"), PREVIOUS, &modules)
     }
 
     /// Downloads Kafka together with the remote store that its own tests use, a folder.
@@ -147,7 +141,7 @@ impl Kafka {
     /// # Errors
     /// Fails if Maven cannot run or cannot download.
     pub fn fetch_with_tiers() -> Result<Kafka> {
-        Kafka::fetch_as(&format!("kafka-tiers-{VERSION}"), VERSION, &["kafka-storage:test"])
+        Kafka::fetch_as(&format!("kafka-tiers-{VERSION}"), VERSION, &["kafka-storage:test-fixtures"])
     }
 
     fn fetch_as(name: &str, version: &'static str, more: &[&str]) -> Result<Kafka> {

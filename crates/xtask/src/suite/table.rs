@@ -56,13 +56,14 @@ pub(super) const CHECKS: &[Check] = &[
         .uses(&[TABLES_PYTHON, SPARK_ICEBERG, MOTO, AZURITE, KAFKA_CONNECT, DEBEZIUM, POSTGRESQL]).reads(&[SQL_SUITE]),
     check("postgres-clients", Slots(1), checks::postgres_clients::run).needs(&[MILENA, LAKE])
         .uses(&[POSTGRESQL, POSTGRES_PYTHON, POSTGRES_NODE]).reads(&[SQL_SUITE]),
-    check("directories", Slots(1), checks::directories::run).needs(&[MILENA]).uses(&[KAFKA, KAFKA_NEWEST, KAFKA_3]),
-    check("migration", Slots(1), |cx| checks::clusters::run(cx, Scenario::Migration)).needs(&[MILENA])
-        .uses(&[KAFKA_NEWEST]),
-    check("takeover", Slots(1), |cx| checks::clusters::run(cx, Scenario::Takeover)).needs(&[MILENA]).uses(&[KAFKA]),
+    check("directories", Slots(1), checks::directories::run).needs(&[MILENA]).uses(&[KAFKA, KAFKA_PREVIOUS, KAFKA_3]),
+    check("migration", Slots(1), |cx| checks::clusters::run(cx, Scenario::Migration)).needs(&[MILENA]).uses(&[KAFKA]),
+    check("takeover", Slots(1), checks::clusters::takeover).needs(&[MILENA]).uses(&[KAFKA, KAFKA_PREVIOUS, KAFKA_3]),
     check("faults", Slots(1), |cx| checks::clusters::run(cx, Scenario::Faults)).needs(&[MILENA]).uses(&[KAFKA]),
-    check("mirror", Slots(1), checks::mirror::run).needs(&[MILENA]).uses(&[KAFKA_STREAMS, KAFKA_3, OPENSSL, PYTHON_CLIENTS])
-        .reads(&["crates/testing/conformance/suites/mirror/", "docs/guides/backup-and-disaster-recovery.md"]),
+    check("mirror", Slots(1), checks::mirror::run).needs(&[MILENA])
+        .uses(&[KAFKA_STREAMS, KAFKA_3, KAFKA_CONNECT, OPENSSL, PYTHON_CLIENTS])
+        .reads(&["crates/testing/conformance/suites/mirror/", "docs/guides/backup-and-disaster-recovery.md",
+            "docs/guides/migrate-from-kafka.md"]),
     check("repair", Slots(1), |cx| checks::clusters::run(cx, Scenario::Repair)).needs(&[MILENA])
         .uses(&[KAFKA, PYTHON_CLIENTS]).reads(&["crates/testing/conformance/suites/repair/"]),
     check("failover", Slots(1), |cx| checks::clusters::run(cx, Scenario::Failover)).needs(&[MILENA])
@@ -93,8 +94,8 @@ pub(super) const CHECKS: &[Check] = &[
     check("quotas", Slots(1), checks::quotas::run).needs(&[MILENA]).uses(&[KAFKA, PYTHON_CLIENTS]),
     check("moves", Slots(1), checks::moves::run).needs(&[MILENA]).uses(&[KAFKA]).groups(&[BASELINE]),
     check("kill-9", Slots(1), checks::kill_9::run).needs(&[MILENA]).uses(&[KAFKA]).groups(&[BASELINE, DUMP_LOG]),
-    check("wire", Slots(1), checks::wire::run).needs(&[MILENA]).uses(&[KAFKA_NEWEST]),
-    check("configs", Slots(1), checks::configs::run).needs(&[MILENA]).uses(&[KAFKA_NEWEST]),
+    check("wire", Slots(1), checks::wire::run).needs(&[MILENA]).uses(&[KAFKA]),
+    check("configs", Slots(1), checks::configs::run).needs(&[MILENA]).uses(&[KAFKA]),
     check("workflows", Slots(1), lints::workflows).uses(&[ACTIONLINT]).reads(&[".github/"]),
     check("scripts", Slots(1), scripts::check).groups(&["image-scripts"])
         .uses(&[PYTHON_CLIENTS, REGISTRY_PYTHON, REGISTRY_NODE, REGISTRY_GO, SHELLCHECK])

@@ -16,14 +16,14 @@ use testkit::{
 };
 
 use super::Context;
-use crate::{clients, dependencies::KAFKA_NEWEST, suite};
+use crate::{clients, dependencies::KAFKA, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 const CASES: [&str; 2] = ["definitions", "values"];
 
 pub fn run(cx: &mut Context) -> Result<()> {
-    let (kafka, milena, home) = (KAFKA_NEWEST.kafka()?, &cx.milena, &cx.home);
+    let (kafka, milena, home) = (KAFKA.kafka()?, &cx.milena, &cx.home);
     let sources = suite("configs");
     let class_path = clients::compile(&kafka, &sources, &home.join("classes"))?;
     let mut node = Node::new(Product::Milena(milena.to_owned()), &home.join("node"))?;

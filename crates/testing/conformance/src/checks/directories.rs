@@ -16,7 +16,7 @@ use testkit::{
 use super::Context;
 use crate::{
     checks::dump_log,
-    dependencies::{KAFKA, KAFKA_3, KAFKA_NEWEST},
+    dependencies::{KAFKA, KAFKA_3, KAFKA_PREVIOUS},
 };
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -25,8 +25,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 const TURNS: [[bool; 2]; 4] = [[false, false], [true, true], [false, true], [true, false]];
 
 pub fn run(cx: &mut Context) -> Result<()> {
-    let (latest, class_path) = (KAFKA_NEWEST.kafka()?, cx.java_clients()?);
-    for kafka in [latest.clone(), KAFKA.kafka()?, KAFKA_3.kafka()?] {
+    let (latest, class_path) = (KAFKA.kafka()?, cx.java_clients()?);
+    for kafka in [latest.clone(), KAFKA_PREVIOUS.kafka()?, KAFKA_3.kafka()?] {
         let release = kafka.version();
         let result = take_turns(&class_path, kafka, &latest, cx.product()?, &cx.home.join(release));
         cx.record(&format!("to and from {release}"), result);

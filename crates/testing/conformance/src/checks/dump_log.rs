@@ -79,7 +79,7 @@ pub(crate) fn verify(kafka: &Kafka, milena: Option<&Path>, data: &Path) -> Resul
                 let mut dump = Command::new(milena);
                 dump.args(["dump-log", kind.decoder(), "--files", &list.join(",")]);
                 let ours = process::run(&mut dump, "", WAIT_TIMEOUT)?;
-                complaints.extend(said_otherwise(&output.stdout, &ours.stdout));
+                complaints.extend(said_otherwise(&with_numeric_states(&output.stdout), &ours.stdout));
             }
         }
     }
@@ -90,6 +90,14 @@ pub(crate) fn verify(kafka: &Kafka, milena: Option<&Path>, data: &Path) -> Resul
         complaints[..complaints.len().min(5)].join(" / ")
     );
     Ok(files.len())
+}
+
+/// Kafka 4.4 prints a transaction's state by name. Milena keeps the number, which scripts may rely on.
+fn with_numeric_states(dump: &str) -> String {
+    let states = ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead"];
+    states.iter().enumerate().fold(dump.to_owned(), |dump, (id, name)| {
+        dump.replace(&format!(r#""transactionStatus":"{name}""#), &format!(r#""transactionStatus":{id}"#))
+    })
 }
 
 /// The first record that `milena` prints differently from Kafka's tool.

@@ -6,7 +6,7 @@ use anyhow::Result;
 use testkit::{ports::reserve_range, process};
 
 use super::{Context, python_script};
-use crate::dependencies::{KAFKA_3, KAFKA_STREAMS, MIRROR_MAKER, OPENSSL, PYTHON_CLIENTS};
+use crate::dependencies::{KAFKA_3, KAFKA_CONNECT, KAFKA_STREAMS, OPENSSL, PYTHON_CLIENTS};
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -23,7 +23,7 @@ pub fn run(cx: &mut Context) -> Result<()> {
     OPENSSL.install()?;
     let mut script = python_script(&PYTHON_CLIENTS.install()?, "mirror/checks.py");
     script.args([&cx.milena, &cx.home]);
-    for dependency in [KAFKA_STREAMS, KAFKA_3, MIRROR_MAKER] {
+    for dependency in [KAFKA_STREAMS, KAFKA_3, KAFKA_CONNECT] {
         script.arg(dependency.kafka()?.class_path());
     }
     cx.record_output(&process::run(script.env("PORTS", reserve_range(100)?), "", TIMEOUT)?, &CASES)

@@ -15,7 +15,7 @@ use anyhow::Result;
 use testkit::process;
 
 use super::Context;
-use crate::{clients, dependencies::KAFKA_NEWEST, suite};
+use crate::{clients, dependencies::KAFKA, suite};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -45,7 +45,7 @@ impl Values {
 }
 
 pub fn run(cx: &mut Context) -> Result<()> {
-    let (kafka, milena, values) = (KAFKA_NEWEST.kafka()?, &cx.milena, &cx.options.wire);
+    let (kafka, milena, values) = (KAFKA.kafka()?, &cx.milena, &cx.options.wire);
     println!("to try the same values again: {}", values.again());
     let sources = suite("wire");
     let class_path = clients::compile(&kafka, &sources, &cx.home.join("classes"))?;

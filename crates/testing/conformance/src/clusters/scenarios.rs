@@ -47,7 +47,7 @@ pub enum Scenario {
     Among,
     /// Apache Kafka's three nodes become Milena's, one after the other, on their own directories, and go back
     Takeover,
-    /// The same with the newest Apache Kafka and its default feature levels, TLS, ACLs and a dead-letter queue
+    /// The same with TLS, ACLs and a dead-letter queue
     Migration,
     /// A rolling upgrade from the binary of --previous, with kills while the versions are mixed, and a rollback
     Upgrade,

@@ -6,7 +6,7 @@ import org.apache.kafka.common.record.internal.ControlRecordType;
 import org.apache.kafka.common.record.internal.Record;
 import org.apache.kafka.common.record.internal.RecordBatch;
 import org.apache.kafka.common.requests.TransactionResult;
-import org.apache.kafka.common.utils.LogContext;
+import org.apache.kafka.common.utils.internals.LogContext;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.coordinator.common.runtime.CoordinatorExecutor;
 import org.apache.kafka.coordinator.common.runtime.CoordinatorMetadataImage;
@@ -28,7 +28,7 @@ final class Groups implements Load.Coordinator {
     Groups(int partition) {
         var groups = Load.CONFIG.groupCoordinatorConfig();
         var shares = Load.CONFIG.shareGroupConfig();
-        var configs = new GroupConfigManager(groups.extractGroupConfigMap(shares), groups, shares);
+        var configs = new GroupConfigManager(groups, shares);
         shard = new GroupCoordinatorShard.Builder(groups, configs)
             .withAuthorizerPlugin(Optional.empty())
             .withLogContext(new LogContext())

@@ -104,6 +104,9 @@ final class Bytes {
     /** A value for one version, written in another: Kafka's rules say which fields are dropped or refused. */
     private Question atAnotherVersion(Definitions.Definition definition, int from, Random random) throws Exception {
         int to = definition.versions.min() + random.nextInt(definition.versions.max() - definition.versions.min() + 1);
+        if (definition.isAmbiguous(from, to)) {
+            to = from;
+        }
         long chance = random.nextLong();
         ObjectNode json = new Values(new Random(chance), Values.Mode.ANY, from).message(definition.fields, to);
         // The same without fields that only the other version has, because Kafka's converters refuse some of them.

@@ -3,6 +3,7 @@
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.File;
 import java.lang.reflect.Method;
 import java.nio.ByteBuffer;
@@ -18,6 +19,14 @@ import org.apache.kafka.common.protocol.ObjectSerializationCache;
 
 final class Definitions {
     static final ObjectMapper JSON = new ObjectMapper().enable(JsonParser.Feature.ALLOW_COMMENTS);
+
+    /** A top-level field that Kafka has renamed. Milena's JSON keeps the name that it was released with. */
+    record Renamed(String message, Versions versions, String kafka, String milena) {}
+
+    private static final List<Renamed> RENAMED = List.of(
+        new Renamed("TxnOffsetCommitRequest", Versions.parse("0+"), "generationIdOrMemberEpoch", "generationId"),
+        new Renamed("StreamsGroupHeartbeatResponse", Versions.parse("0"), "acceptableRecoveryLagLegacy",
+            "acceptableRecoveryLag"));
 
     /** Versions from {@code min} to {@code max}, inclusive; none if {@code max} is less. */
     record Versions(int min, int max) {
@@ -74,11 +83,26 @@ final class Definitions {
         private Method write;
 
         Message fromJson(JsonNode json, int version) throws Exception {
-            return (Message) read.invoke(null, json, (short) version);
+            return (Message) read.invoke(null, rename(json.deepCopy(), version, true), (short) version);
         }
 
         JsonNode toJson(Message message, int version) throws Exception {
-            return JSON.readTree(write.invoke(null, message, (short) version).toString());
+            return rename(JSON.readTree(write.invoke(null, message, (short) version).toString()), version, false);
+        }
+
+        /** Whether one name in Milena's JSON means different fields in these versions. */
+        boolean isAmbiguous(int one, int other) {
+            return RENAMED.stream().anyMatch(it -> it.message.equals(name) && it.versions.has(one) != it.versions.has(other));
+        }
+
+        private JsonNode rename(JsonNode json, int version, boolean toKafka) {
+            for (Renamed field : RENAMED) {
+                String from = toKafka ? field.milena : field.kafka;
+                if (field.message.equals(name) && field.versions.has(version) && json.has(from)) {
+                    ((ObjectNode) json).set(toKafka ? field.kafka : field.milena, ((ObjectNode) json).remove(from));
+                }
+            }
+            return json;
         }
 
         Message fromBytes(byte[] bytes, int version) throws Exception {
@@ -125,7 +149,8 @@ final class Definitions {
         for (var text : texts.entrySet()) {
             Definition definition = definition(text.getValue());
             // The definition of a removed API is still there, but without versions.
-            if (definition.versions.max < 0) {
+            // AbortedTxn is an entry of the transaction index, which the check `dump-log` covers.
+            if (definition.versions.max < 0 || definition.name.equals("AbortedTxn")) {
                 continue;
             }
             String type = converters.getOrDefault(text.getKey(), converters.get(text.getKey() + "Data"));
@@ -150,6 +175,11 @@ final class Definitions {
         json.path("listeners").forEach(listener -> it.listeners.add(listener.asText()));
         Map<String, JsonNode> structs = new HashMap<>();
         json.path("commonStructs").forEach(struct -> structs.put(struct.get("name").asText(), struct.get("fields")));
+        for (JsonNode field : json.path("fields")) {
+            RENAMED.stream()
+                .filter(renamed -> renamed.message.equals(it.name) && renamed.kafka.equalsIgnoreCase(field.get("name").asText()))
+                .forEach(renamed -> ((ObjectNode) field).put("name", renamed.milena));
+        }
         it.fields = fields(json.path("fields"), structs);
         return it;
     }
