@@ -26,7 +26,7 @@ use protocol::{
     messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     sorted::SortedMap,
     status::{DeadLetterFault, DeadLetterFaultKind},
-    types::{Monotonic, Now},
+    types::{Monotonic, Now, Timestamp},
 };
 use replication::share_partition::DeadLetter;
 use server_common::{
@@ -89,7 +89,15 @@ impl std::fmt::Debug for DeadLetters {
 impl DeadLetters {
     pub(super) fn start(&self, share: Arc<LeaderSharePartition>, now: Monotonic) {
         let (state, size) = (State::Due(now), Size::Letters(LETTERS_PER_REQUEST));
-        self.writers.lock().push(Writer { share, state, size, backoff: BACKOFF, progress_at: now, stall: None });
+        self.writers.lock().push(Writer {
+            share,
+            state,
+            size,
+            has_timestamps: true,
+            backoff: BACKOFF,
+            progress_at: now,
+            stall: None,
+        });
         self.notify.notify_one();
     }
 
@@ -130,6 +138,8 @@ struct Writer {
     share: Arc<LeaderSharePartition>,
     state: State,
     size: Size,
+    /// False once the topic has rejected this broker's time, which would otherwise block the group.
+    has_timestamps: bool,
     backoff: ExponentialBackoff,
     progress_at: Monotonic,
     /// The last failure, once there has been no progress for [`WARN_AFTER_MS`].
@@ -230,7 +240,9 @@ impl Writer {
         let config = TopicConfig::new(layers, image.configs.topic(queue.topic).map_or(&Overrides::new(), |it| it));
         let bytes_max = config.max_message_bytes as usize;
         let copies = queue.copies_records && !matches!(self.size, Size::OneWithoutRecord);
-        let records = batch::build(&self.share, letters, copies, bytes_max, now).map_err(Failure::transient)?;
+        let timestamp = if self.has_timestamps { now.wall } else { Timestamp::NONE };
+        let records =
+            batch::build(&self.share, letters, copies, bytes_max, timestamp, now).map_err(Failure::transient)?;
         if records.len() > bytes_max {
             return Err(Failure::transient("its max.message.bytes is too small for any dead letter"));
         }
@@ -269,6 +281,7 @@ impl Writer {
         if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
             return Err(Failure::Transient(DeadLetterFaultKind::Denied));
         }
+        self.has_timestamps &= code != ErrorCode::INVALID_TIMESTAMP;
         let reason = format!("its leader returned {code}");
         if [ErrorCode::INVALID_RECORD, ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE].contains(&code) {
             self.size = match self.size {

@@ -3,7 +3,7 @@
 use protocol::{
     records::{BatchBuilder, Compression, HEADER_SIZE, Header},
     sorted::SortedMap,
-    types::{Now, Offset},
+    types::{Now, Offset, Timestamp},
 };
 use replica_manager::{FetchIsolation, Partition, ReadError, ReadRequest};
 use replication::share_partition::{Cause, DeadLetter};
@@ -39,6 +39,7 @@ pub(super) fn build(
     letters: &mut Vec<DeadLetter>,
     copies_records: bool,
     bytes_max: usize,
+    timestamp: Timestamp,
     now: Now,
 ) -> Result<Vec<u8>, String> {
     let batch_bytes = bytes_max.min(BATCH_BYTES);
@@ -55,7 +56,7 @@ pub(super) fn build(
         if count > 0 && batch.uncompressed_size() + size + original.len() > batch_bytes {
             break;
         }
-        batch.append(now.wall, original.0.as_deref(), original.1.as_deref(), &headers);
+        batch.append(timestamp, original.0.as_deref(), original.1.as_deref(), &headers);
         count += 1;
     }
     letters.truncate(count);
