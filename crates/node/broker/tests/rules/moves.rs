@@ -369,25 +369,51 @@ fn reassignments_to_the_broker_that_has_them_change_nothing_and_others_are_refus
     assert_eq!(reassign(9, Some(&[1])), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-#[test]
-fn a_move_that_is_slow_goes_on_at_once_when_it_may_be_faster() {
-    let node = two_disks();
-    let limit = |bytes: &'static str| {
-        let config = AlterableConfig {
-            name: "replica.alter.log.dirs.io.max.bytes.per.second".into(),
-            config_operation: 0,
-            value: Some(bytes.into()),
-        };
-        let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![config] };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-        assert_eq!(node.ask(1, &request).responses[0].error_code, GOOD);
+fn limit(node: &TestNode, bytes_per_second: &'static str) {
+    let config = AlterableConfig {
+        name: "replica.alter.log.dirs.io.max.bytes.per.second".into(),
+        config_operation: 0,
+        value: Some(bytes_per_second.into()),
     };
+    let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![config] };
+    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    assert_eq!(node.ask(1, &request).responses[0].error_code, GOOD);
+}
+
+/// A node that moves `t-0` at one byte per second, and has copied its first batch.
+fn throttled_move() -> TestNode {
+    let node = two_disks();
     (0..3).for_each(|_| _ = node.produced("t", batch(&["more of it"])));
-    limit("1");
+    limit(&node, "1");
     assert_eq!(send(&node, "t", 0, "/disk-b"), GOOD);
     node.pass_ms(1000);
-    assert_eq!(copies(&node).len(), 1, "one batch takes a minute");
-    limit("1000000");
+    assert_eq!(copies(&node), [("/disk-b".to_owned(), 0, 3)], "one batch takes a minute");
+    node
+}
+
+#[test]
+fn a_move_that_is_slow_goes_on_at_once_when_it_may_be_faster() {
+    let node = throttled_move();
+    limit(&node, "1000000");
     node.work();
     assert_eq!((copies(&node), assigned(&node, "t", 0)), (vec![], id(&node, "/disk-b")));
+}
+
+#[test]
+fn the_throttle_does_not_delay_removing_the_copy_of_a_deleted_topic() {
+    let node = throttled_move();
+    let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
+    assert_eq!(node.ask(5, &request).responses[0].error_code, GOOD);
+    node.work();
+    assert!(!names(&node, "/disk-b", "t-0").contains(&"future".to_owned()));
+}
+
+#[test]
+fn canceling_a_move_removes_its_copy_and_keeps_the_others_throttled() {
+    let node = throttled_move();
+    assert_eq!(send(&node, "t", 2, "/disk-b"), GOOD);
+    assert_eq!(send(&node, "t", 0, "/disk-a"), GOOD);
+    node.pass_ms(1000);
+    assert!(!names(&node, "/disk-b", "t-0").contains(&"future".to_owned()));
+    assert_eq!(copies(&node), [("/disk-b".to_owned(), 2, 1)]);
 }

@@ -70,6 +70,8 @@ struct Move {
     partition: Arc<Partition>,
     /// The target directory; `None` if the partition is being deleted.
     to: Option<Arc<DataDir>>,
+    /// Whether all that remains is to remove the copy, which the throttle must not delay.
+    is_canceled: bool,
     /// `None` before the first step, and while a worker has it.
     work: Option<Work>,
     is_busy: bool,
@@ -124,12 +126,14 @@ impl LogDirMover {
             Some(known) => {
                 (known.partition, known.to) = (Arc::clone(partition), Some(Arc::clone(to)));
                 (known.copied, known.rests_until) = (MoveProgress::default(), Monotonic::default());
+                known.is_canceled = is_there;
             }
             None if is_there => return,
             None => {
                 let new = Move {
                     partition: Arc::clone(partition),
                     to: Some(Arc::clone(to)),
+                    is_canceled: false,
                     work: None,
                     is_busy: false,
                     served: 0,
@@ -140,10 +144,6 @@ impl LogDirMover {
             }
         }
         drop(state);
-        if is_there {
-            // Under a low limit, the last step may have left a long rest, and the cancelled copy would stay as long.
-            self.pace.reset();
-        }
         self.notify.notify_one();
     }
 
@@ -153,7 +153,7 @@ impl LogDirMover {
         if let Some(known) = state.moves.get_mut(&id(partition))
             && Arc::ptr_eq(&known.partition, partition)
         {
-            (known.to, known.rests_until) = (None, Monotonic::default());
+            (known.to, known.is_canceled, known.rests_until) = (None, true, Monotonic::default());
             drop(state);
             self.notify.notify_one();
         }
@@ -220,15 +220,17 @@ impl LogDirMover {
 
     /// Takes the ready move that has waited longest. If none is ready, returns when to look again, if there are any.
     fn take(&self, now: Monotonic) -> Result<Taken, Option<Monotonic>> {
+        let throttled_until = self.pace.throttled_until(now).unwrap_or_default();
+        let due = |one: &Move| if one.is_canceled { one.rests_until } else { one.rests_until.max(throttled_until) };
         let mut state = self.state.lock();
         state.steps += 1;
         let State { moves, steps, .. } = &mut *state;
         let idle = moves.values_mut().filter(|one| !one.is_busy);
-        let (ready, resting): (Vec<_>, Vec<_>) = idle.partition(|one| one.rests_until <= now);
+        let (ready, resting): (Vec<_>, Vec<_>) = idle.partition(|one| due(one) <= now);
         // One notification may stand for several moves, so a worker that takes one of them wakes the next worker.
         let others = ready.len() > 1;
         let Some(next) = ready.into_iter().min_by_key(|one| one.served) else {
-            return Err(resting.into_iter().map(|one| one.rests_until).min());
+            return Err(resting.into_iter().map(|one| due(one)).min());
         };
         if others {
             self.notify.notify_one();
@@ -256,7 +258,7 @@ impl LogDirMover {
             }
             Next::Stay(work) => {
                 if is_same {
-                    known.to = partition.dir();
+                    (known.to, known.is_canceled) = (partition.dir(), true);
                 }
                 known.work = Some(work);
             }
@@ -334,18 +336,15 @@ pub fn dir_move_step(replicas: &ReplicaManager, now: Now) -> Step {
     if replicas.mover.bytes_per_second.swap(limit, Ordering::Relaxed) != limit {
         replicas.mover.pace.reset();
     }
-    if let Some(until) = replicas.mover.pace.throttled_until(now.mono) {
-        return Step::SleepUntil(until);
-    }
     let Taken { partition, to, work } = match replicas.mover.take(now.mono) {
         Ok(taken) => taken,
         Err(until) => return until.map_or(Step::Idle, Step::SleepUntil),
     };
     let mut copied = 0;
     let next = advance(replicas, &partition, to.as_ref(), work, &mut copied, now);
+    replicas.mover.pace.record(copied, limit as f64, now.mono);
     replicas.mover.put_back(&partition, to.as_ref(), next);
-    let until = replicas.mover.pace.record(copied, limit as f64, now.mono);
-    until.map_or(Step::Again, Step::SleepUntil)
+    Step::Again
 }
 
 fn advance(
