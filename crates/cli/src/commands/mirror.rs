@@ -60,7 +60,7 @@ enum Action {
     },
     /// List mirrors with their state and lag
     List,
-    /// Show the state and lag of each topic, and why any partition is not being copied
+    /// Show the state and lag of each topic, and everything that is not being copied
     Describe {
         /// The mirror's name [default: all]
         name: Option<String>,
@@ -92,8 +92,10 @@ enum Action {
     /// Make the topics writable, once they have caught up with the source
     ///
     /// The command waits until lag is 0, no transaction is open, the source has been idle for 5 seconds, and committed
-    /// offsets have been copied once more. If that does not happen before the timeout, nothing changes.
+    /// offsets have been copied once more. If that does not happen before the timeout, nothing changes. It fails at
+    /// once, also with --dry-run, if something cannot be copied. With --topics, the mirror releases the matching names.
     #[command(after_help = "Examples:
+  milena mirror stop dr --dry-run
   milena mirror stop dr
   milena mirror stop dr --force --yes")]
     Stop {
@@ -123,6 +125,14 @@ enum Action {
         truncate: bool,
         #[command(flatten)]
         consent: Consent,
+    },
+    /// Remove the notes about skipped and unverified offsets, once you have dealt with them
+    Dismiss {
+        #[command(flatten)]
+        name: Name,
+        /// Only the topics that match these regular expressions [default: all of the mirror]
+        #[arg(long, value_name = "PATTERNS", value_parser = Patterns::new)]
+        topics: Option<Patterns>,
     },
     /// Delete a stopped mirror and its credentials; its topics stay
     Delete {
@@ -168,6 +178,10 @@ struct Options {
     /// Topics to leave out (topics.exclude)
     #[arg(long, value_name = "PATTERNS", value_parser = Patterns::new)]
     exclude: Option<Patterns>,
+    /// A config for the topics that the mirror creates, such as remote.storage.enable=true; may be repeated
+    /// (topic.configs)
+    #[arg(long, value_name = "KEY=VALUE")]
+    topic_config: Vec<String>,
     /// The groups whose committed offsets are copied; all by default (groups.include)
     #[arg(long, value_name = "PATTERNS", value_parser = Patterns::new)]
     groups: Option<Patterns>,
@@ -202,6 +216,7 @@ impl Options {
             (keys::BOOTSTRAP_SERVERS, self.source.clone()),
             (keys::TOPICS_INCLUDE, text(&self.topics)),
             (keys::TOPICS_EXCLUDE, text(&self.exclude)),
+            (keys::TOPIC_CONFIGS, Some(self.topic_config.join(",")).filter(|configs| !configs.is_empty())),
             (keys::GROUPS_INCLUDE, text(&self.groups)),
             (keys::ACL_PRINCIPALS, text(&self.acls)),
             (keys::MAX_BYTES_PER_SECOND, self.max.map(|rate| rate.to_string())),
@@ -275,7 +290,7 @@ pub(crate) async fn run(context: &mut Context, command: &Mirror) -> Result<()> {
         }
         Action::Stop { selection: Selection { name, topics, timeout }, force, consent } => {
             let mut plan = StopPlan::new(&admin, name, topics.as_ref(), *force, *timeout).await?;
-            if plan.topics.is_empty() && !plan.ends_mirror {
+            if plan.is_empty() {
                 return out.print(&plan, |out, _| Ok(out.line("Already stopped.")?));
             }
             if !consent.is_given(out, &plan, plans::print_stop, "Stop mirroring?")? {
@@ -309,6 +324,15 @@ pub(crate) async fn run(context: &mut Context, command: &Mirror) -> Result<()> {
             }
             context.has_said_no = !plan.remaining.is_empty();
             Ok(())
+        }
+        Action::Dismiss { name: Name { name }, topics } => {
+            let changed = mirror::dismiss(&admin, name, topics.as_ref()).await?;
+            match out.is_json() {
+                true => Ok(out.json(&json!({ "mirror": name, "topics": changed }))?),
+                false => {
+                    Ok(out.line(format!("Dismissed the notes of {}.", text::counted(changed.len() as i64, "topic")))?)
+                }
+            }
         }
         Action::Delete { name: Name { name }, consent } => {
             let mut plan = DeletePlan::new(&admin, name).await?;

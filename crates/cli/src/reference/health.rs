@@ -68,7 +68,9 @@ fn anchor(kind: Kind) -> &'static str {
         Kind::ReplicasMissing => "under-replicated-partitions",
         Kind::FollowerStalled | Kind::ClientsThrottled => "producers-are-slow-or-time-out",
         Kind::OperationFails => "coordinator-not-available",
-        Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "mirror-is-failing-or-lagging",
+        Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten | Kind::MirrorIncomplete => {
+            "mirror-is-failing-or-lagging"
+        }
         Kind::DiskFailed => "failed-or-hung-disk",
         Kind::BrokerImpaired => "impaired-broker",
         Kind::ConfigOverridden => "overridden-configs",

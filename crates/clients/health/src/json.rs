@@ -153,7 +153,7 @@ fn log_fault(fault: &LogFault) -> Value {
         (LogFaultKind::Unknown, _) | (_, Some(RepairState::Unknown)) => "unknown",
         (_, None) => "repair_unsupported",
         (_, Some(RepairState::Repairing)) => "repairing",
-        (_, Some(RepairState::Waiting { .. })) => "waiting",
+        (_, Some(RepairState::Waiting { .. } | RepairState::AwaitsMirror)) => "waiting",
         (_, Some(RepairState::NeedsSpace)) => "needs_space",
         (_, Some(RepairState::Lost)) => "lost",
     };

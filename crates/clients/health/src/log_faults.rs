@@ -101,7 +101,10 @@ impl ClusterSnapshot {
     /// Whether a leader has a hole that it cannot repair now, and that its followers therefore cannot pass.
     pub(crate) fn is_repair_stuck(&self, leader: BrokerId, name: &TopicPartition) -> bool {
         let state = self.statuses().log_fault(leader, &name.topic, name.partition).and_then(holes::repair_state);
-        matches!(state, Some(RepairState::Lost | RepairState::Waiting { .. } | RepairState::NeedsSpace))
+        matches!(
+            state,
+            Some(RepairState::Lost | RepairState::Waiting { .. } | RepairState::AwaitsMirror | RepairState::NeedsSpace)
+        )
     }
 
     /// Whether a replica of a partition reports corrupt, missing or inaccessible files.

@@ -6,7 +6,7 @@
 //! - `start`, `stop`, `recover`: the plans that do so.
 
 use client::admin::{ConfigChange, ConfigOp, ConfigResource, ResourceType};
-use metadata::mirror::{Phase, config_name, keys};
+use metadata::mirror::{Phase, Released, config_name, keys};
 use protocol::types::BrokerId;
 use tools_common::{Guard, Operation, RequiredAcl, human};
 
@@ -23,7 +23,7 @@ mod transition;
 pub use metadata::mirror::{Patterns, TopicState};
 pub use recover_groups::LoweredGroup;
 pub use report::{Mirror, MirrorPartition, MirrorTopic, PartitionState, describe, describe_one, describe_topics};
-pub use transition::{Waiting, set_paused};
+pub use transition::{Waiting, dismiss, set_paused};
 
 /// Why a mirror operation does not proceed.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +46,7 @@ pub enum MirrorGuard {
     Stopped(String),
     #[error("{} cannot be paused before its log is aligned with the source's", human::abridged(.0))]
     Aligning(Vec<String>),
-    #[error("mirror '{mirror}' has not caught up, so nothing was stopped")]
+    #[error("mirror '{mirror}' has not copied everything, so nothing was stopped")]
     NotCaughtUp { mirror: String, reasons: Vec<String> },
     #[error("the change was made, but some partitions have not completed it yet")]
     Unconfirmed { mirror: String, reasons: Vec<String> },
@@ -54,8 +54,6 @@ pub enum MirrorGuard {
     NotCompared { mirror: String, reasons: Vec<String> },
     #[error("topic '{topic}' has to be copied again, but mirror '{mirror}' would not create it")]
     WouldNotRecopy { mirror: String, topic: String },
-    #[error("topic '{topic}' cannot be aligned, which would keep deleted topics from being copied again")]
-    BlocksRecopy { mirror: String, topic: String },
     #[error("group '{0}' has members, and its offsets have to be lowered")]
     ActiveGroup(String),
     #[error("an open transaction has committed offsets of group '{0}', which may have to be lowered")]
@@ -85,9 +83,6 @@ impl Guard for MirrorGuard {
             Self::WouldNotRecopy { mirror, .. } => {
                 format!("include it with `milena mirror alter {mirror} --topics PATTERNS`, and resume the mirror")
             }
-            Self::BlocksRecopy { mirror, topic } => format!(
-                "recover it too, or keep it as it is with `milena mirror stop {mirror} --force --topics {topic}`"
-            ),
             Self::ActiveGroup(_) => "stop its consumers, and try again".into(),
             Self::UnstableOffsets(_) => {
                 "find it with `milena transaction list`, and try again once it has ended".into()
@@ -124,4 +119,8 @@ fn config_change(name: String, value: Option<String>) -> ConfigChange {
 
 fn phase_change(mirror: &str, phase: Phase) -> ConfigChange {
     config_change(config_name(mirror, keys::PHASE), Some(phase.name().to_owned()))
+}
+
+fn released_change(mirror: &str, released: &Released) -> ConfigChange {
+    config_change(config_name(mirror, keys::TOPICS_RELEASED), released.to_config())
 }

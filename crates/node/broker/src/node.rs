@@ -184,6 +184,7 @@ impl Node {
         let controller = QuorumController::new(
             Arc::clone(&quorum),
             &config,
+            cluster_id.clone(),
             registration.clone(),
             loaded.bootstrap,
             Random::from_seed(random.u64()),

@@ -4,6 +4,7 @@
 
 use std::{collections::VecDeque, ops::Range, task::Waker};
 
+use metadata::{Image, controller::producer_ids::OWN_RANGES_START};
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
@@ -45,8 +46,13 @@ impl ProducerIdManager {
     }
 
     /// Returns an id that no other producer ever gets.
-    pub(crate) fn next(&self) -> Reply<Allocation> {
+    pub(crate) fn next(&self, image: &Image) -> Reply<Allocation> {
         let mut state = self.state.lock();
+        let has_own_range = image.next_producer_id.is_some_and(|next| next.id >= OWN_RANGES_START);
+        if has_own_range && state.left.start < OWN_RANGES_START {
+            // The source of a mirror may use the same IDs.
+            state.left = Range::default();
+        }
         if let Some(id) = state.left.next() {
             return Reply::Now(Ok(ProducerId(id)));
         }

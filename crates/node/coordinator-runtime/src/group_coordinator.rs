@@ -173,6 +173,12 @@ impl GroupCoordinatorService {
         self.ask_in(partition, client, Body::MirrorOffsets(offsets), now)
     }
 
+    /// Asks every coordinator on this broker for the offsets that a mirror has copied in `topics`.
+    pub fn mirrored_offsets(&self, topics: &[Arc<str>], now: Now) -> Vec<PendingResult<Response>> {
+        let client = GroupClient { version: 0, id: None, host: "", room: &ResponseBudget::new(0), permissions: None };
+        self.submit_to_all(client, &Body::MirroredOffsets(topics), now)
+    }
+
     /// Asks the group coordinator about what a share group has read, or reports it.
     pub fn submit_share(&self, group: &Str<'_>, body: ShareBody<'_>, now: Now) -> Reply<ShareResponse> {
         self.submit_internal(None, group, Body::Share(group.borrowed(), body), now).map(|response| match response {

@@ -12,6 +12,7 @@
 //! | `transaction_verification` | Checks before a transaction's first batch | `AddPartitionsToTxnManager` |
 //! | `hanging_transactions` | Finding transactions that no coordinator knows | |
 //! | `share_coordinator` | The stored state of share groups | `ShareCoordinatorService` |
+//! | `share_offsets` | Setting and deleting start offsets | `GroupCoordinatorService` |
 //! | `share_partitions` | Acquired records, at partition leaders | `SharePartitionManager` |
 
 use std::sync::Arc;
@@ -34,6 +35,7 @@ mod loading;
 mod runtime;
 mod shard;
 mod share_coordinator;
+mod share_offsets;
 mod share_partitions;
 mod transaction_coordinator;
 mod transaction_markers;
@@ -43,6 +45,7 @@ pub use gather::{Gather, all};
 pub use group_coordinator::{GroupClient, GroupCoordinatorService};
 pub use hanging_transactions::HangingTransactions;
 pub use runtime::{CoordinatorKind, CoordinatorRuntime, WorkerNotifiers};
+pub use share_offsets::{Altered, ShareOffsets};
 pub use share_partitions::{
     AcknowledgeResult, SharePartitionManager, config::ShareGroupConfig, dead_letters::DeadLetterCounts,
     persister::PersisterContext, share_partition::AcquireResult,

@@ -14,7 +14,7 @@ mod source_client;
 
 pub use fetcher::{MirrorFetcher, MirrorFetcherManager};
 pub use manager::{MirrorContext, MirrorManager, MirrorTasks, OffsetCopier};
-pub use source_client::{SourceClient, SourceRequest, Target, decode, rejected};
+pub use source_client::{SourceClient, SourceRequest, Target, check_versions, decode, rejected};
 
 /// What the mirroring workers share with the rest of the node.
 #[derive(Debug, Default)]

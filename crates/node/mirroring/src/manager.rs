@@ -2,12 +2,13 @@
 //!
 //! | file | runs on | does |
 //! |---|---|---|
-//! | `topics` | the manager | creates topics and partitions, and copies configs |
+//! | `topics` | the manager | creates topics and partitions, copies configs, and records the leaders' findings |
 //! | `acls` | the manager | copies ACLs |
 //! | `transitions` | the manager | completes `LOG_ALIGNMENT` and `STOPPING` |
 //! | `offsets` | every broker | copies the committed offsets of the groups that it coordinates |
-//! | `rounds` | | repeats a task for each mirror, and reports its faults |
-//! | `controller`, `leaders` | | requests to this cluster |
+//! | `rounds` | | repeats a task for each mirror, and reports its omissions |
+//! | `coverage` | | reports patterns that select less than they seem to |
+//! | `controller`, `leaders`, `requests` | | requests to this cluster, and to the source |
 //!
 //! The manager is the active broker with the lowest ID. Two may overlap briefly, so each of its changes is idempotent
 //! or a compare-and-set. A cluster without mirrors has none of these workers.
@@ -21,7 +22,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use coordinator_runtime::GroupCoordinatorService;
+use coordinator_runtime::Coordinators;
 use metadata::{
     Delta, Image,
     image::Configs,
@@ -33,7 +34,7 @@ use protocol::{
     Encode,
     api::Request,
     sorted::{SortedMap, SortedSet},
-    status::{Bounded, MirrorFault, MirrorFaultKind, SyncFault, SyncStatus, SyncTask},
+    status::{MirrorFault, MirrorFaultKind, Omission, SyncStatus, SyncTask},
     types::{Monotonic, Now},
 };
 use server_common::{
@@ -43,7 +44,7 @@ use server_common::{
 use self::{
     acls::AclsRound,
     offsets::OffsetsRound,
-    rounds::{FAULTS_MAX, Report, Rounds},
+    rounds::{Report, Rounds},
     topics::TopicsRound,
     transitions::Transitions,
 };
@@ -51,8 +52,10 @@ use crate::source_client::{SourceClient, SourceRequest, Target};
 
 mod acls;
 mod controller;
+mod coverage;
 mod leaders;
 mod offsets;
+mod requests;
 mod rounds;
 mod topics;
 mod transitions;
@@ -61,6 +64,9 @@ const SOURCE_TIMEOUT_MS: u64 = 15_000;
 
 /// The latest version of Metadata in which a top-level error cannot occur.
 const METADATA_VERSION: i16 = 12;
+
+/// The states of topics, by name.
+type Members = SortedMap<Arc<str>, TopicMirror>;
 
 /// What the workers share with the rest of the node.
 #[derive(Debug, Default)]
@@ -71,7 +77,7 @@ pub struct MirrorTasks {
     generation: AtomicU64,
     reports: Mutex<SortedMap<SyncTask, SortedMap<Arc<str>, Report>>>,
     /// The transitions that the controller keeps rejecting, by mirror.
-    stuck_transitions: Mutex<Vec<(String, SyncFault)>>,
+    stuck_transitions: Mutex<Vec<(String, Omission)>>,
 }
 
 impl MirrorTasks {
@@ -114,16 +120,12 @@ impl MirrorTasks {
     #[must_use]
     pub fn statuses(&self, image: &Image, now: Monotonic) -> SortedMap<String, Vec<SyncStatus>> {
         let (reports, stuck) = (self.reports.lock(), self.stuck_transitions.lock());
+        let unknown = Report::default();
         let status = |mirror: &str, task| {
-            let report = reports.get(&task).and_then(|reports| reports.get(mirror)).cloned();
-            let Report { last_success, mut faults } = report.or((task == SyncTask::Offsets).then(Report::default))?;
-            if task == SyncTask::Topics {
-                let stuck = stuck.iter().filter(|(name, _)| name == mirror).map(|(_, fault)| fault.clone());
-                let stuck = Bounded::first(FAULTS_MAX, stuck);
-                faults.items.extend(stuck.items);
-                faults.omitted += stuck.omitted;
-            }
-            Some(SyncStatus { task, last_success_age_ms: last_success.map(|at| elapsed_ms(at, now)), faults })
+            let report = reports.get(&task).and_then(|reports| reports.get(mirror));
+            let report = report.or((task == SyncTask::Offsets).then_some(&unknown))?;
+            let stuck = stuck.iter().filter(|(name, _)| name == mirror && task == SyncTask::Topics);
+            Some(report.status(task, stuck.map(|(_, omission)| omission), now))
         };
         let tasks = [SyncTask::Topics, SyncTask::Acls, SyncTask::Offsets];
         let names = Self::names(image).collect::<SortedSet<_>>().into_iter();
@@ -142,9 +144,10 @@ pub struct MirrorContext<'a> {
     pub channel: ControllerChannel<'a>,
     /// Wakes the worker that serves requests to a controller on this node.
     pub controller_waker: &'a Waker,
-    pub groups: &'a GroupCoordinatorService,
+    pub coordinators: &'a Coordinators,
     pub new_topics: &'a AutoTopicCreationManager,
     pub has_authorizer: bool,
+    pub has_share_groups: bool,
     pub has_remote_storage: bool,
     pub now: Now,
     /// The earliest deadline of this step.
@@ -195,18 +198,13 @@ impl MirrorContext<'_> {
         TopicMirror::of_topic(self.image, topic).filter(|member| *member.name == *mirror.name)
     }
 
-    fn has_topics_in(&self, mirror: &MirrorConfig, states: &[TopicState]) -> bool {
-        let mut members = self.image.configs.mirror_topics().filter_map(|topic| self.member(mirror, topic));
-        members.any(|member| states.contains(&member.state))
-    }
-
-    /// During a switchover, the source is still this cluster's standby, so its topics and ACLs must not be copied back.
-    fn require_aligned(&self, mirror: &MirrorConfig) -> Result<(), MirrorFault> {
-        if self.has_topics_in(mirror, &[TopicState::LogAlignment]) {
-            let detail = "no topics are created and no ACLs are copied while a topic is in LOG_ALIGNMENT";
-            return Err(fault(MirrorFaultKind::Destination, detail));
-        }
-        Ok(())
+    /// The topics of `mirror` that have not stopped.
+    fn members(&self, mirror: &MirrorConfig) -> Members {
+        let member = |name| {
+            let member = self.member(mirror, name).filter(TopicMirror::is_read_only)?;
+            Some((Arc::clone(&self.image.topics.by_name(name)?.name), member))
+        };
+        self.image.configs.mirror_topics().filter_map(member).collect()
     }
 }
 
@@ -298,9 +296,19 @@ fn fault(kind: MirrorFaultKind, detail: impl Into<String>) -> MirrorFault {
     MirrorFault { kind, detail: detail.into() }
 }
 
+/// An omission of a whole task.
+fn omission(fault: MirrorFault) -> Omission {
+    Omission { resource: None, fault, topic: None, duration_ms: None }
+}
+
 /// The source chooses names, so they are truncated.
-fn fault_of(resource: &str, fault: MirrorFault) -> SyncFault {
-    SyncFault { resource: Some(truncate(resource)), fault }
+fn omission_of(resource: &str, fault: MirrorFault) -> Omission {
+    Omission { resource: Some(truncate(resource)), ..omission(fault) }
+}
+
+/// An omission of `resource` that does not concern other topics than `topic`.
+fn omission_in(topic: &str, resource: &str, fault: MirrorFault) -> Omission {
+    Omission { topic: Some(truncate(topic)), ..omission_of(resource, fault) }
 }
 
 /// Nothing is copied until the source's cluster ID is recorded, because only then can a changed source be detected.

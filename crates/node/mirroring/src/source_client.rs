@@ -10,13 +10,26 @@ use std::{
 use metadata::mirror::MirrorConfig;
 use protocol::{
     Decode, Encode, ErrorCode,
-    api::Request,
-    messages::metadata::MetadataResponse,
+    api::{ApiKey, Request},
+    messages::{api_versions::ApiVersionsResponse, metadata::MetadataResponse},
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
     types::{BrokerId, Monotonic},
 };
 use server_common::{NoResponse, Outbox, PendingResponse, RawResponse, SourceConnection, SourceId};
+
+/// The APIs that a source needs, each with its lowest usable version, and whether only committed offsets need it.
+const REQUIRED_APIS: [(ApiKey, &str, i16, bool); 6] = [
+    // Reports the log start offset.
+    (ApiKey::FETCH, "Fetch", 5, false),
+    // Can be told not to create topics.
+    (ApiKey::METADATA, "Metadata", 4, false),
+    (ApiKey::LIST_OFFSETS, "ListOffsets", 1, false),
+    (ApiKey::DESCRIBE_CONFIGS, "DescribeConfigs", 1, false),
+    (ApiKey::LIST_GROUPS, "ListGroups", 0, true),
+    // Returns all offsets of a group.
+    (ApiKey::OFFSET_FETCH, "OffsetFetch", 2, true),
+];
 
 /// Where a request goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -196,8 +209,37 @@ pub fn rejected(operation: &str, error: ErrorCode) -> MirrorFault {
         ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::GROUP_AUTHORIZATION_FAILED
         | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => MirrorFaultKind::Authorization,
-        ErrorCode::UNSUPPORTED_VERSION | ErrorCode::SECURITY_DISABLED => MirrorFaultKind::Unsupported,
+        ErrorCode::UNSUPPORTED_VERSION | ErrorCode::UNSUPPORTED_COMPRESSION_TYPE | ErrorCode::SECURITY_DISABLED => {
+            MirrorFaultKind::Unsupported
+        }
         _ => MirrorFaultKind::Unreachable,
     };
     MirrorFault { kind, detail: format!("{operation} failed at the source: {}", error.message()) }
+}
+
+/// The latest version of an API that a source supports.
+pub(crate) fn max_version(versions: &ApiVersionsResponse<'_>, key: ApiKey) -> Option<i16> {
+    versions.api_keys.iter().find(|api| api.api_key == key.0).map(|api| api.max_version)
+}
+
+/// Checks that a source supports all requests of a mirror.
+///
+/// # Errors
+/// The first API that is missing or too old.
+pub fn check_versions(versions: &ApiVersionsResponse<'_>, copies_offsets: bool) -> Result<(), MirrorFault> {
+    let mut required = REQUIRED_APIS.into_iter().filter(|(.., is_for_offsets)| copies_offsets || !is_for_offsets);
+    required.try_for_each(|(key, ..)| require_version(key, max_version(versions, key)))
+}
+
+pub(crate) fn require_version(key: ApiKey, found: Option<i16>) -> Result<(), MirrorFault> {
+    let Some((_, name, min, is_for_offsets)) = REQUIRED_APIS.into_iter().find(|api| api.0 == key) else {
+        return Ok(());
+    };
+    let detail = match found {
+        Some(version) if version >= min => return Ok(()),
+        Some(version) => format!("it supports {name} only up to version {version}, and mirrors need version {min}"),
+        None => format!("it does not support {name}"),
+    };
+    let hint = if is_for_offsets { "; --groups '' copies only records" } else { "" };
+    Err(MirrorFault { kind: MirrorFaultKind::Unsupported, detail: detail + hint })
 }

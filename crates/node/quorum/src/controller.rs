@@ -276,6 +276,7 @@ pub struct QuorumController {
     file: metadata::config::Overrides,
     unstable_features: bool,
     producer_ids_per_block: i64,
+    cluster_id: String,
     /// Detects brokers whose processes are dead.
     pub failure_detector: failure_detector::FailureDetector,
     /// How long requests wait for their turn, and how long it takes to decide on them and to append that.
@@ -302,6 +303,7 @@ impl QuorumController {
     pub fn new(
         quorum: Arc<Quorum>,
         config: &ServerConfig,
+        cluster_id: String,
         registration: ControllerRegistration,
         bootstrap: Vec<MetadataRecord>,
         random: Random,
@@ -316,6 +318,7 @@ impl QuorumController {
             file: config.file.clone(),
             unstable_features: config.unstable_feature_versions,
             producer_ids_per_block: config.producer_ids_per_block,
+            cluster_id,
             failure_detector: failure_detector::FailureDetector::new(&config.inter_broker_listener_name),
             session_timeout_ms: config.quorum.broker_session_timeout_ms,
             queue_times: Histogram::default(),
@@ -341,7 +344,8 @@ impl QuorumController {
         }
         let (mark, image) = metadata_cache.latest();
         let controller = Controller::resume(self.node_id, self.file.clone(), (*image).clone())
-            .with_producer_ids_per_block(self.producer_ids_per_block);
+            .with_producer_ids_per_block(self.producer_ids_per_block)
+            .with_cluster_id(&self.cluster_id);
         let mut active = Active::new(epoch, controller, self.session_timeout_ms, now);
         let replay = |batch: &protocol::records::RecordBatch<'_>| {
             active.appended = batch.header().next_offset();

@@ -62,13 +62,13 @@ pub use log_manager::{
 };
 pub use partition::{
     AppendError, CommitStatus, DeletedRecords, FetchIsolation, FetchWaiter, HolePolicy, LogView, MarkerResult,
-    MirrorReadiness, MirrorTerm, NotReady, OpenTransaction, Partition, PartitionConfig, PartitionEffects,
-    PartitionState, ReadError, ReadInfo, ReadRequest, RetentionView, TransactionEnd, broker_liveness,
+    MirrorPosition, MirrorReadiness, MirrorTerm, NotReady, OpenTransaction, Partition, PartitionConfig,
+    PartitionEffects, PartitionState, ReadError, ReadInfo, ReadRequest, RetentionView, TransactionEnd, broker_liveness,
     follower::{FetchOutcome, LeaderResponse, NextFetch},
 };
 pub use remote_log::{Download, RemoteLog, RepairRead, TierState, TimestampLookup};
 pub use repair::{
-    Repairer,
+    MirrorRead, MirrorReads, Repairer,
     scrubber::{progress::ScrubProgress, schedule::ScrubSchedule},
 };
 use repair::{Repairs, lost_ends::LostEnds, scrubber::Scrubber};

@@ -23,6 +23,7 @@ use super::{ReplicaManager, partition::Partition};
 
 mod inquiry;
 pub(crate) mod lost_ends;
+mod mirrors;
 mod relapses;
 pub(crate) mod scrubber;
 mod sources;
@@ -32,6 +33,8 @@ use relapses::Relapses;
 use task::Task;
 
 const LOG_TARGET: &str = "milena_broker::replicas::repair";
+
+pub use mirrors::{MirrorRead, MirrorReads};
 
 /// How many logs are repaired at once. Each has up to one response in memory.
 const ROUNDS_MAX: usize = 8;
@@ -45,12 +48,13 @@ pub struct Repairs {
     pub notify: Arc<Notify>,
     /// Segments that were rewritten.
     pub segments: Counter,
-    /// Bytes that came from other replicas and the remote store.
+    /// Bytes that came from other replicas, the remote store and the sources of mirrors.
     pub bytes: Counter,
     /// Index files that were rebuilt.
     pub indexes: Counter,
     /// Offsets that an operator gave up.
     pub discarded_offsets: Counter,
+    pub mirror_reads: MirrorReads,
     faults: Mutex<SortedMap<PartitionKey, LogFault>>,
     /// What the worker has been asked to do since its last step.
     inbox: Mutex<SortedMap<PartitionKey, Work>>,

@@ -104,6 +104,7 @@
 //! | **Mirrors** | | |
 //! | `mirror-without-reset` | After a stop, the source's producer IDs collide with local ones, and new writes are dropped | |
 //! | `mirror-without-check` | A mirror continues a log that has diverged from the source's | |
+//! | `mirror-without-checkpoint` | A job's offsets are copied before its output, so it skips input after a failover | |
 //! | `mirror-without-clamp` | A copied commit lies beyond the copied records, so the group skips records after a failover | |
 //! | **Tiered storage** | | |
 //! | `clocks-stop-copies` | A leader whose clock is an hour ahead of the others cannot record its copies | |

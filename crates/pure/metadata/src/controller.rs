@@ -128,6 +128,8 @@ pub struct Controller {
     /// Partitions without a leader, and where the logs of their replicas end.
     recovery: UncleanRecovery,
     producer_ids_per_block: i64,
+    /// See [`producer_ids::own_range_start`].
+    own_producer_ids: i64,
 }
 
 static NOTHING: Overrides = SortedMap::new();
@@ -148,6 +150,7 @@ impl Controller {
             vacated: SortedSet::new(),
             recovery: UncleanRecovery::default(),
             producer_ids_per_block: producer_ids::BLOCK_SIZE,
+            own_producer_ids: 0,
         }
     }
 
@@ -163,6 +166,12 @@ impl Controller {
     #[must_use]
     pub fn with_producer_ids_per_block(self, producer_ids_per_block: i64) -> Self {
         Self { producer_ids_per_block, ..self }
+    }
+
+    /// Sets the ID of the cluster, from which its range of producer IDs follows.
+    #[must_use]
+    pub fn with_cluster_id(self, cluster_id: &str) -> Self {
+        Self { own_producer_ids: producer_ids::own_range_start(cluster_id), ..self }
     }
 
     /// The result of everything that was replayed.

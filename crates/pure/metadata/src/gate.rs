@@ -29,7 +29,7 @@ impl MilenaVersion {
     /// Apache Kafka, and Milena 0.1.0.
     pub const NONE: Self = Self(0);
     pub const MIRRORS_AND_RACKS: Self = Self(1);
-    /// Keeps the configs that it does not know.
+    /// Keeps the configs that it does not know, and lets the partitions of a mirror topic stop independently.
     pub const LATEST: Self = Self(2);
 
     /// The level of a node that has registered with these features.
@@ -37,6 +37,12 @@ impl MilenaVersion {
     pub fn of(features: &SupportedFeatures) -> Self {
         let level = features.get(Self::FEATURE).or_else(|| features.get(Self::MIRROR_FEATURE));
         level.map_or(Self::NONE, |levels| Self(*levels.end()))
+    }
+
+    /// The lowest level among the registered brokers.
+    #[must_use]
+    pub fn of_brokers(image: &Image) -> Self {
+        image.cluster.brokers.values().map(|broker| Self::of(&broker.features)).min().unwrap_or(Self::NONE)
     }
 
     /// What this version adds to its registration. Apache Kafka accepts an unknown feature whose range includes 0.

@@ -4,13 +4,19 @@
 //! the cluster's defaults ([`MirrorConfig`]), and a mirror topic has the config `milena.mirror` ([`TopicMirror`]).
 
 mod config;
+mod findings;
+mod omissions;
+mod patterns;
 pub mod readiness;
 mod security;
 mod topic;
 mod transition;
 
 pub use self::security::{SourceSecurity, SourceSecurityError};
-pub use config::{MirrorConfig, MirrorConfigError, Patterns, Phase, config_name, keys, split_config_name};
+pub use config::{MirrorConfig, MirrorConfigError, Phase, config_name, keys, split_config_name};
+pub use findings::{FindingKind, Findings};
+pub use omissions::Omissions;
+pub use patterns::{Expression, Patterns, Released, can_be_mirrored};
 pub use topic::{ParseTopicMirrorError, TOPIC_CONFIG, TopicMirror, TopicState, Truncation};
 pub use transition::TransitionError;
 

@@ -18,7 +18,7 @@ use protocol::{
     backoff::ExponentialBackoff,
     bugs,
     status::{MirrorFault, MirrorFaultKind},
-    types::{Monotonic, Offset},
+    types::{Monotonic, Offset, OffsetRange, Timestamp},
 };
 
 use crate::repair::is_compacted;
@@ -31,7 +31,8 @@ mod successors;
 pub(crate) mod tests;
 
 use batches::Batches;
-use compare::Search;
+pub use batches::for_repair;
+use compare::{Likeness, Search};
 pub use progress::Progress;
 use successors::SuccessorScan;
 
@@ -67,6 +68,8 @@ pub struct Local {
     pub first_open: Option<Offset>,
     /// `delete.retention.ms`, if the topic is compacted.
     pub tombstone_retention: Option<Duration>,
+    /// Tombstones with a later timestamp are too young to have expired.
+    pub tombstone_horizon: Timestamp,
     /// The time since the last append.
     pub idle: Duration,
 }
@@ -79,7 +82,7 @@ impl Local {
 
 /// Reads the local log.
 pub trait LocalLog {
-    /// The batch that contains `offset`, or the next one.
+    /// The batch that contains `offset`, or the next intact one.
     ///
     /// # Errors
     /// It cannot be read at the moment.
@@ -118,6 +121,8 @@ pub enum Query {
     Probe { offset: Offset, bytes: usize },
     /// A fetch of this partition alone, so that no size limit can explain an empty response.
     Alone { offset: Offset },
+    /// The same for a hole in the local log. A [`Copier`] neither needs nor takes it.
+    Repair { offset: Offset },
 }
 
 /// What the caller has to do next.
@@ -158,6 +163,15 @@ pub struct Append<'a> {
     pub source_start: Offset,
 }
 
+impl Append<'_> {
+    /// The offsets that the source deleted before they were copied. They may be part of the first batch.
+    #[must_use]
+    pub fn skipped(&self) -> Option<OffsetRange> {
+        let writes = self.restart_at.is_some() || !self.records.is_empty();
+        (writes && self.expected_end < self.source_start).then_some(self.expected_end..self.source_start)
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Phase {
     Idle,
@@ -194,6 +208,12 @@ pub struct Copier {
     source_start: Offset,
     is_aligned: bool,
     fault: Option<MirrorFault>,
+    /// Until a comparison passes, records that cannot be compared count as diverged.
+    has_diverged: bool,
+    /// Whether an earlier leader has found that tombstones or markers may be missing.
+    is_incomplete: bool,
+    /// Records that the source may have lost.
+    unverified: Option<OffsetRange>,
     failures: u32,
     /// According to the source, transactions below this offset have their markers among the fetched batches.
     decided_below: Offset,
@@ -234,6 +254,9 @@ impl Copier {
             source_start: Offset::ZERO,
             is_aligned: false,
             fault: None,
+            has_diverged: false,
+            is_incomplete: false,
+            unverified: None,
             failures: 0,
             decided_below: Offset::NONE,
             unfinished: None,
@@ -251,10 +274,21 @@ impl Copier {
     pub fn change(&mut self, mode: Mode, is_same_log: bool, now: Monotonic) {
         if !is_same_log {
             (self.fault, self.unfinished, self.behind, self.is_aligned) = (None, None, None, false);
+            (self.has_diverged, self.is_incomplete) = (false, false);
         }
         self.mode = mode;
         self.restart(now);
         self.interrupted_scan.take_if(|_| !is_same_log);
+    }
+
+    /// Takes what earlier leaders have found out about this log.
+    pub fn inherit(&mut self, has_diverged: bool, is_incomplete: bool) {
+        (self.has_diverged, self.is_incomplete) = (has_diverged, is_incomplete);
+    }
+
+    /// Returns once the offsets that the last comparison could not explain.
+    pub fn take_unverified(&mut self) -> Option<OffsetRange> {
+        self.unverified.take()
     }
 
     /// Compares the logs again before anything else is copied.
@@ -280,7 +314,8 @@ impl Copier {
             false => ExponentialBackoff::new(MIN_BACKOFF_MS, MAX_BACKOFF_MS).delay_ms(self.failures),
         };
         self.failures = self.failures.saturating_add(1);
-        self.is_aligned &= !matches!(fault.kind, Diverged { .. });
+        self.has_diverged |= matches!(fault.kind, Diverged { .. });
+        self.is_aligned &= !self.has_diverged;
         let is_minor = self.failures <= SILENT_RETRIES || self.fault.as_ref().is_some_and(is_in_records);
         self.postpone(Some(fault).filter(|fault| fault.kind != Unreachable || !is_minor), now.plus_ms(backoff_ms));
         self.poll_at = self.poll_at.max(now.plus_ms(backoff_ms.min(MAX_BACKOFF_MS)));
@@ -295,6 +330,8 @@ impl Copier {
         self.fault.take_if(|fault| fault.kind == MirrorFaultKind::SourceIsMirror);
         if let Some(start) = self.unfinished {
             self.fail(missed_marker(start), now);
+        } else if self.is_incomplete {
+            self.fail(missed_compaction(local.end), now);
         }
     }
 
@@ -424,8 +461,7 @@ impl Copier {
             return self.conclude(None, now);
         }
         // Compacting the records that differed must not end a divergence.
-        let has_diverged = self.fault.as_ref().is_some_and(|it| matches!(it.kind, MirrorFaultKind::Diverged { .. }));
-        let is_strict = has_diverged || self.mode == Mode::Align && !self.is_aligned;
+        let is_strict = self.has_diverged || self.mode == Mode::Align && !self.is_aligned;
         let search = Search::new(&self.local, self.source_start, shorter, is_strict, log);
         if let Err(fault) = search.and_then(|search| self.resume(search, log, now)) {
             self.fail_with(log, fault, now);
@@ -466,6 +502,7 @@ impl Copier {
         if let Some(divergence) = divergence {
             return self.fail(divergence, now);
         }
+        self.has_diverged = false;
         if self.mode == Mode::Align {
             // Copying now would make the source's transactions indistinguishable from local ones.
             (self.is_aligned, self.fault, self.failures) = (true, None, 0);
@@ -549,7 +586,7 @@ impl Copier {
         }
         if let Phase::FindSuccessors(scan) = &mut self.phase {
             let is_done = scan.advance(batches.as_ref(), end)?;
-            let divergence = scan.divergence();
+            let (divergence, unexplained) = (scan.divergence(), scan.unexplained());
             let is_inconclusive = scan.has_gaps && !self.has_all_tombstones(now);
             // Copying up to the gap would bury a possible divergence under records that match.
             if is_inconclusive
@@ -559,14 +596,35 @@ impl Copier {
             {
                 return Err(missed_compaction(self.local.end));
             }
-            if is_done || is_inconclusive {
-                self.phase = Phase::Idle;
-                self.conclude(divergence.filter(|_| !is_inconclusive), now);
+            if is_done {
+                let divergence = divergence.filter(|_| !is_inconclusive);
+                (self.phase, self.unverified) = (Phase::Idle, unexplained.filter(|_| divergence.is_none()));
+                self.conclude(divergence, now);
             }
             return Ok(None);
         }
         let batches = if is_gap { Some(Batches::filler(end)) } else { batches };
+        let batches = batches.map(|batches| self.without_copied(batches, fetched.log_start, log)).transpose()?;
         self.plan(offset, batches, fetched, now).map(Some)
+    }
+
+    /// Trims a batch that straddles the local end, as a source returns it that encodes its batches anew.
+    fn without_copied<'a>(
+        &self,
+        batches: Batches<'a>,
+        source_start: Offset,
+        log: &dyn LocalLog,
+    ) -> Result<Batches<'a>, MirrorFault> {
+        let end = self.local.end;
+        if batches.offsets.start >= end || self.local.is_empty() || source_start > end {
+            return Ok(batches);
+        }
+        if let Some((ours, theirs)) = log.batch_from(end.plus(-1))?.zip(batches.iter().next())
+            && compare::compare(&compare::parse(&ours)?, &theirs) == Likeness::Different
+        {
+            return Err(fault(MirrorFaultKind::Unreachable, format!("the source has replaced offset {}", end.0 - 1)));
+        }
+        batches.starting_at(end)
     }
 
     fn plan<'a>(
@@ -595,10 +653,8 @@ impl Copier {
         let first = batches.offsets.start;
         let restart_at = match () {
             () if is_overtaken && first != local.end => Some(first.min(self.source_start)),
-            () if first < local.end && local.is_empty() => Some(first),
-            () if first < local.end => {
-                return Err(fault(MirrorFaultKind::Unreachable, format!("the source resent offset {first}")));
-            }
+            // Only an empty log takes a batch that begins before its end.
+            () if first < local.end => Some(first),
             () => None,
         };
         if restart_at.is_some() || local.is_empty() {

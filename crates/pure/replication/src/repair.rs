@@ -26,8 +26,13 @@ pub(crate) mod tests;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    Replica { id: BrokerId, is_in_sync: bool },
+    Replica {
+        id: BrokerId,
+        is_in_sync: bool,
+    },
     RemoteStore,
+    /// The cluster from which a mirror copies the log. Its batches get this log's epochs.
+    Mirror,
 }
 
 /// How far compaction has gone in a log.
@@ -240,8 +245,9 @@ impl Search {
         pieces
     }
 
-    /// The hole at the cursor.
-    fn requested_hole(&self) -> OffsetRange {
+    /// The hole that the last [request](Self::next_request) is for.
+    #[must_use]
+    pub fn requested_hole(&self) -> OffsetRange {
         self.wanted.holes.iter().find(|hole| hole.end > self.cursor).expect("one was requested").clone()
     }
 
@@ -286,7 +292,7 @@ impl Search {
             self.note_incompatible(source);
             return self.take_lost_batches(bytes, epochs);
         }
-        let is_committed = is_in_sync || source == Source::RemoteStore;
+        let is_committed = is_in_sync || matches!(source, Source::RemoteStore | Source::Mirror);
         let purged = if trust == Trust::Gaps { hole.end } else { Offset::ZERO };
         let mut assumed = compaction.unwrap_or(Compaction { cleaned: Offset::ZERO, purged });
         if trust == Trust::Complete || assumed.purged <= hole.start {

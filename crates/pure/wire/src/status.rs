@@ -28,7 +28,7 @@ pub use checks::{
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
 pub use mirrors::{
-    MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, MirrorTopicStatus, SyncFault, SyncStatus,
+    Impact, MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, MirrorTopicStatus, Omission, SyncStatus,
     SyncTask,
 };
 pub use repair::{RepairState, RepairStatus, RepairTotals, ScrubStatus, SetAside};

@@ -39,6 +39,12 @@ pub(super) fn print_start(out: &mut Out, plan: &StartPlan) -> Result<()> {
         "This makes {} read-only, so producers get errors.",
         topics(&plan.topics.iter().collect::<Vec<_>>())
     ))?;
+    if !plan.orphans.is_empty() {
+        out.line(format!(
+            "It leaves out {}, which the source has deleted.",
+            topics(&plan.orphans.iter().collect::<Vec<_>>())
+        ))?;
+    }
     out.line(format!("Once the logs match, records, configs and deletions are copied from {}.", plan.source))?;
     Ok(out.line(format!("New topics there are copied if they match {}", plan.include))?)
 }
@@ -61,22 +67,28 @@ pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
             "The last known lag was {lag}{age}. Anything written at the source since then is missing too."
         ))?;
         out.line("A transaction over several partitions may be committed in some and aborted in others.")?;
+        out.line("Groups resume at older offsets, so even exactly-once jobs can repeat input.")?;
     } else {
         out.line(format!("This makes {topics} writable, once everything has been copied."))?;
     }
     if plan.ends_mirror {
         out.line("New topics and ACLs are no longer copied.")?;
     }
-    plan.sync_faults.iter().try_for_each(|fault| out.line(format!("Not copied: {fault}")))?;
-    Ok(())
+    print_not_copied(out, plan)
+}
+
+fn print_not_copied(out: &mut Out, plan: &StopPlan) -> Result<()> {
+    Ok(plan.not_copied.iter().try_for_each(|line| out.line(format!("Not copied: {line}")))?)
 }
 
 pub(super) fn print_stopped(out: &mut Out, plan: &StopPlan) -> Result<()> {
-    if plan.topics.is_empty() {
-        return Ok(out.line("Stopped the mirror. It had no read-only topics.")?);
-    }
-    let count = text::counted(plan.topics.len() as i64, "topic");
-    Ok(out.line(format!("Stopped mirroring {count}. Clients can now write here."))?)
+    out.line(match plan.topics.len() {
+        0 if plan.ends_mirror => "Stopped the mirror. It had no read-only topics.".to_owned(),
+        0 => "The topics had already stopped. The mirror has released their names.".to_owned(),
+        count => format!("Stopped mirroring {}. Clients can now write here.", text::counted(count as i64, "topic")),
+    })?;
+    // The list may have changed while a planned stop was waiting.
+    if plan.is_forced { Ok(()) } else { print_not_copied(out, plan) }
 }
 
 pub(super) fn print_recover(out: &mut Out, plan: &RecoverPlan) -> Result<()> {

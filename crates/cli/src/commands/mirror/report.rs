@@ -13,6 +13,7 @@ use crate::{
 pub(super) fn print_created(out: &mut Out, mirror: &Mirror) -> Result<()> {
     let name = mirror.name();
     out.line(format!("Created mirror {name} from {}.", mirror.source()))?;
+    mirror.omitted().iter().try_for_each(|line| out.line(format!("Not copied: {line}")))?;
     Ok(out.advice(match mirror.config.topics_include.is_empty() {
         true => format!(
             "It copies nothing yet. Add new topics with `milena mirror alter {name} --topics PATTERNS`, or existing ones \
@@ -73,7 +74,7 @@ fn print_one(out: &mut Out, mirror: &Mirror, shows_partitions: bool) -> Result<(
     let problems = mirror.problems();
     if !problems.is_empty() {
         out.line("")?;
-        out.title("Problems")?;
+        out.title("Not copied")?;
         problems.iter().try_for_each(|line| out.line(format!("  {line}")))?;
     }
     if mirror.partitions().any(|(_, partition)| partition.state == PartitionState::Failed && partition.is_recoverable())

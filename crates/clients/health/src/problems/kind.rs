@@ -99,6 +99,8 @@ kinds! {
     MirrorFailed => "mirror_failed": AtRisk,
     /// A mirror is paused, cannot reach its source, or lags by more than `--overdue`.
     MirrorBehind => "mirror_behind": AtRisk | Note,
+    /// A mirror works, but leaves something out: a pattern has no match, offsets were skipped, or a topic is an orphan.
+    MirrorIncomplete => "mirror_incomplete": AtRisk | Note,
     /// The source of a stopped mirror has taken new records, which are not copied.
     MirrorSourceWritten => "mirror_source_written": AtRisk,
     /// A certificate expires within 30 days.
@@ -156,6 +158,7 @@ impl Kind {
                 | Self::ConfigOverridden
                 | Self::ConfigUnsupported
                 | Self::DeadLetterTopicUnusable
+                | Self::MirrorIncomplete
         )
     }
 }

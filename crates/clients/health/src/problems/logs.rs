@@ -32,6 +32,7 @@ pub enum LogCondition {
         brokers: Vec<BrokerId>,
         remote_store: bool,
     },
+    AwaitsMirror,
     NeedsSpace,
     /// The broker runs a release that does not repair its logs.
     Unsupported,
@@ -49,6 +50,7 @@ pub enum LogRemedy {
     /// These brokers may have the records, but do not provide them although they are running.
     CheckSources(Vec<BrokerId>),
     RestoreRemoteStorage,
+    RestoreMirror,
     FreeSpace(Vec<BrokerId>),
     DiscardLost {
         topic: String,
@@ -93,6 +95,7 @@ fn condition(snapshot: &ClusterSnapshot, fault: &LogFault, partition: &Partition
         (_, None) => LogCondition::Unsupported,
         (_, Some(RepairState::Repairing)) => LogCondition::Repairing,
         (_, Some(RepairState::Waiting { brokers, remote_store })) => LogCondition::Waiting { brokers, remote_store },
+        (_, Some(RepairState::AwaitsMirror)) => LogCondition::AwaitsMirror,
         (_, Some(RepairState::NeedsSpace)) => LogCondition::NeedsSpace,
         (_, Some(RepairState::Lost)) => {
             let obstacle = discard_obstacle(snapshot.statuses(), &fault.topic, partition);
@@ -114,6 +117,7 @@ fn remedies(snapshot: &ClusterSnapshot, problem: &LogProblem, affected: Vec<Brok
             ];
             return steps.into_iter().flatten().map(Remedy::Log).collect();
         }
+        LogCondition::AwaitsMirror => LogRemedy::RestoreMirror,
         LogCondition::Lost { obstacle: Some(obstacle), .. } => LogRemedy::ClearObstacle(obstacle.clone()),
         LogCondition::Lost { topic, obstacle: None } => {
             let partitions = distinct(problem.faults.iter().map(|(_, fault)| fault.partition));

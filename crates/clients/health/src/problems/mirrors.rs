@@ -1,9 +1,9 @@
-//! Mirrors that have failed or fallen behind, and sources that are written to after a stop.
+//! Mirrors that have failed, fallen behind or left something out, and sources that are written to after a stop.
 
-use metadata::mirror::TopicState;
+use metadata::mirror::{Omissions, TopicState};
 use protocol::{
     sorted::SortedMap,
-    status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, SyncTask},
+    status::{Impact, MirrorFault, MirrorFaultKind, MirrorPartitionStatus, Omission, SyncTask},
 };
 
 use super::{Detail, Kind, Partitions, Problem, Remedy, Severity};
@@ -19,9 +19,18 @@ pub struct MirrorProblem {
 #[derive(Clone, Debug, PartialEq)]
 pub enum MirrorTrouble {
     Failed(Partitions, MirrorFault),
-    SyncFails { task: SyncTask, resource: Option<String>, fault: MirrorFault },
+    /// The first of `count` omissions of a task that are equally serious.
+    Omitted {
+        task: SyncTask,
+        first: Omission,
+        count: usize,
+    },
     Stalled(Partitions, MirrorFault),
-    Lagging { partitions: Partitions, lag_ms: u64, is_paused: bool },
+    Lagging {
+        partitions: Partitions,
+        lag_ms: u64,
+        is_paused: bool,
+    },
     SourceWritten(Partitions),
 }
 
@@ -40,7 +49,8 @@ type RemedyFor = fn(String) -> MirrorRemedy;
 impl MirrorProblem {
     pub(super) fn kind(&self) -> Kind {
         match self.trouble {
-            MirrorTrouble::Failed(..) | MirrorTrouble::SyncFails { .. } => Kind::MirrorFailed,
+            MirrorTrouble::Omitted { ref first, .. } if first.impact() < Impact::Retry => Kind::MirrorIncomplete,
+            MirrorTrouble::Failed(..) | MirrorTrouble::Omitted { .. } => Kind::MirrorFailed,
             MirrorTrouble::Stalled(..) | MirrorTrouble::Lagging { .. } => Kind::MirrorBehind,
             MirrorTrouble::SourceWritten(_) => Kind::MirrorSourceWritten,
         }
@@ -61,6 +71,8 @@ fn classify(state: Option<TopicState>, status: &MirrorPartitionStatus, overdue_m
     match (state, status.fault.as_ref().map(|fault| fault.kind)) {
         (Some(TopicState::Stopping), _) => None,
         (Some(TopicState::Stopped), _) => status.lag_ms.filter(|ms| *ms > 0).map(|_| Class::SourceWritten),
+        // An orphan is among the omissions.
+        (_, Some(MirrorFaultKind::TopicDeleted)) => None,
         (_, Some(fault)) if can_fix(fault) => Some(Class::Recoverable),
         (_, Some(fault)) if fault.needs_operator() => Some(Class::Failed),
         // A fault is ignored while the lag is known and small, as during an election at the source.
@@ -70,9 +82,21 @@ fn classify(state: Option<TopicState>, status: &MirrorPartitionStatus, overdue_m
     }
 }
 
+/// `None` for an omission that is expected to end by itself.
+fn severity(omission: &Omission, overdue_ms: u64) -> Option<Severity> {
+    use MirrorFaultKind::{Differs, Released, TopicDeleted};
+    match omission.impact() {
+        Impact::Note if matches!(omission.fault.kind, TopicDeleted | Differs | Released) => Some(Severity::Note),
+        Impact::Note | Impact::Blocker => Some(Severity::AtRisk),
+        Impact::Delay | Impact::Retry => {
+            omission.duration_ms.is_none_or(|ms| ms > overdue_ms).then_some(Severity::AtRisk)
+        }
+    }
+}
+
 pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let overdue_ms = u64::try_from(snapshot.overdue_ms).unwrap_or(0);
-    let (mut classes, mut syncs) = (SortedMap::<_, Vec<_>>::new(), SortedMap::new());
+    let (mut classes, mut syncs) = (SortedMap::<_, Vec<_>>::new(), SortedMap::<_, Vec<_>>::new());
     for (_, mirror) in snapshot.statuses().each(|status| status.mirrors.as_ref()) {
         for topic in &mirror.topics {
             let state = snapshot.topic_settings.get(&topic.topic).and_then(|settings| settings.mirror_state);
@@ -82,12 +106,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
                 }
             }
         }
-        for sync in &mirror.syncs {
-            let is_overdue = sync.last_success_age_ms.is_some_and(|ms| ms > overdue_ms);
-            if let Some(first) = sync.faults.items.iter().find(|item| is_overdue || item.fault.kind.needs_operator()) {
-                syncs.entry((&mirror.name, sync.task)).or_insert(first);
-            }
-        }
+        syncs.entry(&mirror.name).or_default().extend(&mirror.syncs);
     }
     let problem = |severity, mirror: &String, trouble, remedies: &[RemedyFor]| {
         let remedies = remedies.iter().map(|remedy| Remedy::Mirror(remedy(mirror.clone())));
@@ -116,13 +135,18 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let mut reported = classes.iter().filter(|((name, _), _)| *name == mirror);
         reported.any(|(_, members)| members[0].1.fault.as_ref().is_some_and(|other| other.kind == fault.kind))
     };
-    let of_syncs = syncs.iter().filter(|((mirror, _), first)| !is_explained(mirror, &first.fault)).map(
-        |((mirror, task), first)| {
-            let trouble =
-                MirrorTrouble::SyncFails { task: *task, resource: first.resource.clone(), fault: first.fault.clone() };
-            problem(Severity::AtRisk, mirror, trouble, &[MirrorRemedy::Describe])
-        },
-    );
+    let mut omitted = SortedMap::<_, (Omission, usize)>::new();
+    for (mirror, syncs) in syncs {
+        for (task, omission) in Omissions::of(syncs).iter().filter(|(_, it)| !is_explained(mirror, &it.fault)) {
+            if let Some(severity) = severity(omission, overdue_ms) {
+                let key = (mirror, task, omission.impact() >= Impact::Retry, severity);
+                omitted.entry(key).or_insert_with(|| (omission.clone(), 0)).1 += 1;
+            }
+        }
+    }
+    let of_syncs = omitted.into_iter().map(|((mirror, task, _, severity), (first, count))| {
+        problem(severity, mirror, MirrorTrouble::Omitted { task, first, count }, &[MirrorRemedy::Describe])
+    });
     of_partitions.chain(of_syncs).collect()
 }
 
@@ -153,6 +177,7 @@ mod tests {
             (Mirroring, Some(Authentication), Some(0), Some(Class::Failed)),
             (Paused, Some(Diverged { offset: Offset(3) }), None, Some(Class::Recoverable)),
             (Paused, None, Some(10), Some(Class::Paused)),
+            (Mirroring, Some(MirrorFaultKind::TopicDeleted), None, None),
             (Stopped, Some(Unreachable), None, None),
             (Stopped, None, Some(0), None),
             (Stopped, None, Some(10), Some(Class::SourceWritten)),

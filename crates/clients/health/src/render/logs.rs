@@ -38,6 +38,7 @@ pub(super) fn describe(
         LogCondition::Waiting { brokers: sources, remote_store } => {
             say![brokers, is, " waiting for ", awaited(sources, *remote_store), " to repair ", records]
         }
+        LogCondition::AwaitsMirror => say![brokers, is, " waiting for the source of a mirror to repair ", records],
         LogCondition::NeedsSpace => say![brokers, is, " waiting for disk space to repair ", records],
         LogCondition::Lost { obstacle: None, .. } => say!["no intact copy is left of some records in ", logs],
         LogCondition::Lost { .. } => say![brokers, " found no intact copy of some records in ", logs],
@@ -101,6 +102,9 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
                 "if this persists, check the server logs. Apache Kafka requires READ on the topic from other brokers",
             )
         }
+        LogRemedy::RestoreMirror => {
+            say!["fix what `milena mirror describe` reports; if the source is lost, stop the mirror with --force"]
+        }
         LogRemedy::RestoreRemoteStorage => {
             say!["restore access to remote storage, which may have the records. The server log has the error"]
         }
@@ -141,6 +145,9 @@ impl fmt::Display for DiscardObstacle {
             Self::Unfinished(id, RepairState::Waiting { brokers, remote_store }) => {
                 let awaited = awaited(brokers, *remote_store).0.iter().map(Part::to_string).collect::<String>();
                 write!(f, "broker {id} is waiting for {awaited}, which may have an intact copy")
+            }
+            Self::Unfinished(id, RepairState::AwaitsMirror) => {
+                write!(f, "broker {id} is waiting for the source of the topic's mirror, which may have an intact copy")
             }
             Self::Unfinished(id, RepairState::NeedsSpace) => {
                 write!(f, "broker {id} is waiting for disk space to repair its replica")

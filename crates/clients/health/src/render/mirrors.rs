@@ -1,6 +1,6 @@
 //! Mirrors.
 
-use protocol::status::SyncTask;
+use protocol::status::{Impact, SyncTask};
 use tools_common::human;
 
 use super::{counted, name, topics_of};
@@ -29,17 +29,16 @@ pub(super) fn describe(MirrorProblem { mirror, trouble }: &MirrorProblem) -> (Se
             what(" has stopped, but its source has new records in ", partitions),
             say!["a producer still writes to the source, and those records are not copied"],
         ),
-        MirrorTrouble::SyncFails { task, resource, fault } => {
+        MirrorTrouble::Omitted { task, first, count } => {
             let task = match task {
-                SyncTask::Topics => "some topics or their configs",
-                SyncTask::Acls => "ACLs",
-                SyncTask::Offsets => "committed offsets",
+                SyncTask::Topics => "some topics, records or configs",
+                SyncTask::Acls => "some ACLs",
+                SyncTask::Offsets => "some committed offsets",
                 SyncTask::Unknown => "some metadata",
             };
-            let why = resource
-                .as_ref()
-                .map_or_else(|| fault.detail.clone(), |resource| format!("{resource}: {}", fault.detail));
-            (say!["mirror ", name(mirror), " cannot copy ", task], say![name(&why)])
+            let verb = if first.impact() < Impact::Retry { " does not copy " } else { " cannot copy " };
+            let more = if *count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
+            (say!["mirror ", name(mirror), verb, task], say![name(&first.to_string()), more])
         }
     }
 }

@@ -10,10 +10,11 @@ use tools_common::{Error, command_config, small_file};
 
 use super::settings::Settings;
 
-const OWN_KEYS: [&str; 6] = [
+const OWN_KEYS: [&str; 7] = [
     keys::BOOTSTRAP_SERVERS,
     keys::TOPICS_INCLUDE,
     keys::TOPICS_EXCLUDE,
+    keys::TOPIC_CONFIGS,
     keys::GROUPS_INCLUDE,
     keys::ACL_PRINCIPALS,
     keys::MAX_BYTES_PER_SECOND,

@@ -1,6 +1,7 @@
 //! Mirrors as JSON.
 
-use protocol::status::{MirrorFaultKind, SyncTask};
+use metadata::mirror::Omissions;
+use protocol::status::{Impact, MirrorFaultKind, Omission, SyncTask};
 use serde_json::{Value, json};
 use tools_common::ToJson;
 
@@ -29,9 +30,29 @@ fn fault_name(kind: MirrorFaultKind) -> &'static str {
         MirrorFaultKind::MissedCompaction => "missed_compaction",
         MirrorFaultKind::SourceIsMirror => "source_is_mirror",
         MirrorFaultKind::TopicExists => "topic_exists",
-        MirrorFaultKind::Destination => "destination",
+        MirrorFaultKind::Destination | MirrorFaultKind::Rejected => "destination",
+        MirrorFaultKind::Unmatched => "unmatched",
+        MirrorFaultKind::Hidden => "hidden",
+        MirrorFaultKind::Skipped => "skipped",
+        MirrorFaultKind::Unverified => "unverified",
+        MirrorFaultKind::Differs => "differs",
+        MirrorFaultKind::Pending => "pending",
+        MirrorFaultKind::Released => "released",
         MirrorFaultKind::Unknown => "unknown",
     }
+}
+
+pub(super) fn omissions(all: &Omissions) -> Value {
+    let one = |(task, omission): (SyncTask, &Omission)| {
+        json!({
+            "task": task_name(task),
+            "resource": omission.resource,
+            "kind": fault_name(omission.fault.kind),
+            "reason": omission.fault.detail,
+            "blocks_stop": omission.impact() > Impact::Note,
+        })
+    };
+    all.iter().map(one).collect()
 }
 
 fn partition((topic, partition): (&MirrorTopic, &MirrorPartition)) -> Value {
@@ -72,6 +93,7 @@ impl ToJson for Mirror {
             "configs": self.settings.iter().map(|(key, value)| (key, value.as_deref())).collect::<Value>(),
             "lag": self.lag(),
             "partitions": self.partitions().map(partition).collect::<Value>(),
+            "omissions": omissions(&self.omissions()),
             "syncs": syncs.collect::<Value>(),
             "unanswered_brokers": self.syncs.iter().filter(|(_, syncs)| syncs.is_none()).map(|(id, _)| id.0).collect::<Value>(),
         })

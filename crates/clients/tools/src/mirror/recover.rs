@@ -7,6 +7,7 @@ use health::problems::can_fix;
 use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
+    sorted::SortedMap,
     status::MirrorFaultKind,
     types::{LeaderEpoch, Offset, TopicPartition, Uuid},
 };
@@ -17,8 +18,7 @@ use tools_common::{Change, Error, Plan, Progress, Resource, ResultExt as _, ToJs
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
     recover_groups::{LoweredGroup, groups_to_lower},
-    report::describe_one,
-    transition::{confirm, poll, reasons, write},
+    transition::{confirm, poll, reasons, update},
 };
 
 /// How many partitions of a topic one run truncates, which keeps the config within its size limit.
@@ -26,6 +26,9 @@ const TRUNCATIONS_MAX: usize = 1000;
 
 /// A leader polls its source at least every five seconds.
 const SOURCE_AGE_MAX_MS: u64 = 7000;
+
+/// How long the leaders have to report again, just before the plan is applied.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The records to delete at the end of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,35 +83,7 @@ impl RecoverPlan {
         timeout: Duration,
         progress: &dyn Progress<Waiting>,
     ) -> Result<Self, Error> {
-        let uncompared = |mirror: &Mirror, _| {
-            let topics = mirror.select(patterns)?.into_iter().filter(|topic| topic.is_copying());
-            let partitions = topics
-                .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
-                .collect::<Vec<_>>();
-            let lines = reasons(partitions.iter().copied(), |topic, partition| {
-                let status = partition.status.as_ref().filter(|status| status.revision == topic.mirror.revision);
-                let is_known = status.is_some_and(|status| match &status.fault {
-                    Some(fault) => fault.kind.needs_operator(),
-                    None => status.is_settled && status.source_offset.is_some(),
-                });
-                if is_outdated(partition) {
-                    return Some("the source has stopped responding since the comparison".to_owned());
-                }
-                (!is_known).then(|| partition.reason().unwrap_or_else(|| "the comparison is in progress".to_owned()))
-            });
-            // Truncating would spread to the source, which still copies from this cluster.
-            let is_mirrored = |partition: &MirrorPartition| {
-                partition.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
-            };
-            match partitions.iter().any(|(_, partition)| is_mirrored(partition)) {
-                true => Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons: lines }.into()),
-                false => Ok(lines),
-            }
-        };
-        let (mirror, reasons) = poll(admin, name, Instant::now() + timeout, progress, uncompared).await?;
-        if !reasons.is_empty() {
-            return Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons }.into());
-        }
+        let mirror = compared(admin, name, patterns, timeout, progress).await?;
         let mut plan = Self::of(admin, &mirror, patterns, timeout).await?;
         plan.groups = groups_to_lower(admin, &plan.cuts).await?;
         Ok(plan)
@@ -146,7 +121,7 @@ impl RecoverPlan {
                 Some(_) if !is_replaceable => {
                     others.extend(topic.partitions.iter().map(|partition| (topic, partition)))
                 }
-                Some(_) if mirror.config.phase != Phase::Active || !mirror.config.includes_topic(&topic.name) => {
+                Some(_) if mirror.config.phase != Phase::Active || !mirror.config.owns(&topic.name) => {
                     let (mirror, topic) = (mirror.name().to_owned(), topic.name.clone());
                     return Err(MirrorGuard::WouldNotRecopy { mirror, topic }.into());
                 }
@@ -165,20 +140,6 @@ impl RecoverPlan {
                     cuts.extend_from_slice(own);
                 }
             }
-        }
-        // The mirror creates no topic while another one is aligning.
-        let stays_aligning = |topic: &&MirrorTopic| {
-            let is_fixed = |it: &MirrorPartition| {
-                it.fault().is_none_or(|fault| {
-                    can_fix(fault.kind) && patterns.is_none_or(|patterns| patterns.matches(&topic.name))
-                })
-            };
-            topic.mirror.state == TopicState::LogAlignment && !topic.partitions.iter().all(is_fixed)
-        };
-        if let Some(topic) = mirror.topics.iter().find(stays_aligning).filter(|_| !recopies.is_empty()) {
-            return Err(
-                MirrorGuard::BlocksRecopy { mirror: mirror.name().to_owned(), topic: topic.name.clone() }.into()
-            );
         }
         Ok(Self {
             mirror: mirror.name().to_owned(),
@@ -199,11 +160,10 @@ impl RecoverPlan {
 
     async fn recover(&mut self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
         let name = self.mirror.clone();
-        let mirror = describe_one(admin, &name).await?;
+        let mirror =
+            compared(admin, &name, self.patterns.as_ref(), self.timeout.min(RECHECK_TIMEOUT), progress).await?;
         let current = Self::of(admin, &mirror, self.patterns.as_ref(), self.timeout).await?;
-        let has_lost_source =
-            mirror.select(self.patterns.as_ref())?.iter().flat_map(|topic| &topic.partitions).any(is_outdated);
-        if has_lost_source || (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
+        if (&current.cuts, &current.recopies) != (&self.cuts, &self.recopies) {
             return Err(stale(format!("mirror '{name}'")));
         }
         // Lowered first: an offset beyond the cut would skip the records that are copied there next.
@@ -220,16 +180,14 @@ impl RecoverPlan {
             }
             .about(Resource::group(id))?;
         }
-        let values = self.cuts.chunk_by(|a, b| a.partition.topic == b.partition.topic).filter_map(|cuts| {
+        let truncations = self.cuts.chunk_by(|a, b| a.partition.topic == b.partition.topic).filter_map(|cuts| {
             let topic = mirror.topics.iter().find(|topic| topic.name == *cuts[0].partition.topic)?;
-            Some((topic.name.clone(), with_truncations(topic, cuts)))
+            Some((topic.name.clone(), truncations_of(topic, cuts)))
         });
-        let values = values.collect::<Vec<_>>();
-        let revisions = values.iter().map(|(topic, value)| (topic.clone(), value.revision)).collect();
-        let rejected = write(admin, values.into_iter().map(|(topic, value)| (topic, Some(value))).collect()).await?;
-        if let Some((_, error)) = rejected.into_iter().next() {
-            return Err(error);
-        }
+        let truncations = truncations.collect::<SortedMap<_, _>>();
+        // The controller checks the leader epochs, so a newer revision with other findings does no harm.
+        let next = |topic: &str, current: Option<&TopicMirror>| Some(with_truncations(current?, &truncations[topic]));
+        let revisions = update(admin, truncations.keys().cloned().collect(), next).await?;
         let topics = self.recopies.iter().map(|recopy| &*recopy.topic).collect::<Vec<_>>();
         if !topics.is_empty() {
             for (topic, result) in admin.delete_topics(&topics).await? {
@@ -248,16 +206,51 @@ impl RecoverPlan {
             let is_back =
                 |recopy: &Recopy| mirror.topics.iter().any(|it| it.name == recopy.topic && it.id != recopy.id);
             let missing = self.recopies.iter().filter(|recopy| !is_back(recopy));
-            let reason = match mirror.topics.iter().find(|topic| topic.mirror.state == TopicState::LogAlignment) {
-                Some(topic) => format!("will be created again once topic '{}' has left LOG_ALIGNMENT", topic.name),
-                None => "not created again yet".to_owned(),
-            };
-            Ok(missing.map(|recopy| format!("{}: {reason}", recopy.topic)).collect())
+            Ok(missing.map(|recopy| format!("{}: not created again yet", recopy.topic)).collect())
         };
         match poll(admin, &name, Instant::now() + self.timeout, progress, uncreated).await? {
             (_, reasons) if reasons.is_empty() => Ok(()),
             (_, reasons) => Err(MirrorGuard::Unconfirmed { mirror: name, reasons }.into()),
         }
+    }
+}
+
+/// Waits until every partition has either passed or failed the comparison with its source.
+async fn compared(
+    admin: &Admin,
+    name: &str,
+    patterns: Option<&Patterns>,
+    timeout: Duration,
+    progress: &dyn Progress<Waiting>,
+) -> Result<Mirror, Error> {
+    let uncompared = |mirror: &Mirror, _| {
+        let topics = mirror.select(patterns)?.into_iter().filter(|topic| topic.is_copying());
+        let partitions = topics
+            .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+            .collect::<Vec<_>>();
+        let lines = reasons(partitions.iter().copied(), |topic, partition| {
+            let status = partition.status.as_ref().filter(|status| status.revision == topic.mirror.revision);
+            let is_known = status.is_some_and(|status| match &status.fault {
+                Some(fault) => fault.kind.needs_operator(),
+                None => status.is_settled && status.source_offset.is_some(),
+            });
+            if is_outdated(partition) {
+                return Some("the source has stopped responding since the comparison".to_owned());
+            }
+            (!is_known).then(|| partition.reason().unwrap_or_else(|| "the comparison is in progress".to_owned()))
+        });
+        // Truncating would spread to the source, which still copies from this cluster.
+        let is_mirrored = |partition: &MirrorPartition| {
+            partition.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
+        };
+        match partitions.iter().any(|(_, partition)| is_mirrored(partition)) {
+            true => Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons: lines }.into()),
+            false => Ok(lines),
+        }
+    };
+    match poll(admin, name, Instant::now() + timeout, progress, uncompared).await? {
+        (mirror, reasons) if reasons.is_empty() => Ok(mirror),
+        (_, reasons) => Err(MirrorGuard::NotCompared { mirror: name.to_owned(), reasons }.into()),
     }
 }
 
@@ -276,18 +269,25 @@ fn cuts_of(topic: &MirrorTopic) -> impl Iterator<Item = Cut> {
     })
 }
 
-/// The next revision. Earlier truncations stay while there is space, for replicas that have not applied them.
-fn with_truncations(topic: &MirrorTopic, cuts: &[Cut]) -> TopicMirror {
-    let mut next = topic.mirror.next(topic.mirror.state);
-    if next.truncations.len() + cuts.len() > TRUNCATIONS_MAX {
+fn truncations_of(topic: &MirrorTopic, cuts: &[Cut]) -> Vec<(i32, Truncation)> {
+    let truncation = |cut: &Cut| {
+        let at = topic.partitions.binary_search_by_key(&cut.partition.partition, |partition| partition.index).ok()?;
+        let leader_epoch = LeaderEpoch(topic.partitions[at].leader_epoch.0.saturating_add(1));
+        Some((cut.partition.partition, Truncation { offset: cut.from, leader_epoch }))
+    };
+    cuts.iter().filter_map(truncation).collect()
+}
+
+/// The revision that has them. Earlier truncations stay while there is space, for replicas that have not applied them.
+fn with_truncations(current: &TopicMirror, truncations: &[(i32, Truncation)]) -> TopicMirror {
+    if truncations.iter().all(|(partition, truncation)| current.truncations.get(partition) == Some(truncation)) {
+        return current.clone();
+    }
+    let mut next = current.next(current.state);
+    if next.truncations.len() + truncations.len() > TRUNCATIONS_MAX {
         next.truncations.clear();
     }
-    for cut in cuts {
-        if let Ok(at) = topic.partitions.binary_search_by_key(&cut.partition.partition, |partition| partition.index) {
-            let leader_epoch = LeaderEpoch(topic.partitions[at].leader_epoch.0.saturating_add(1));
-            next.truncations.insert(cut.partition.partition, Truncation { offset: cut.from, leader_epoch });
-        }
-    }
+    truncations.iter().for_each(|(partition, truncation)| next.truncate(*partition, *truncation));
     next
 }
 

@@ -7,16 +7,21 @@ use client::{
     admin::{ConfigResource, ResourceType},
 };
 use health::{join_all, response_timeout};
-use metadata::mirror::{MirrorConfig, Patterns, TOPIC_CONFIG, TopicMirror, TopicState, keys, split_config_name};
+use metadata::mirror::{
+    MirrorConfig, Omissions, Patterns, TOPIC_CONFIG, TopicMirror, TopicState, keys, split_config_name,
+};
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
-    status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncFault, SyncStatus},
+    status::{Impact, MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncStatus},
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
 use tools_common::{Error, List, Operation, RequiredAcl, Resource, ResultExt as _, human};
 
 use super::{MirrorGuard, cluster_defaults};
+
+/// Offsets of a healthy mirror often wait for a round or two.
+const BRIEF_DELAY_MS: u64 = 12_000;
 
 #[derive(Clone, Debug)]
 pub struct Mirror {
@@ -48,16 +53,33 @@ pub struct MirrorPartition {
     pub status: Option<MirrorPartitionStatus>,
 }
 
-/// The topic's state, unless the partition needs an operator.
+/// The topic's state, unless the partition needs an operator or the source has deleted it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionState {
     Failed,
+    Orphaned,
     Topic(TopicState),
 }
 
 impl fmt::Display for PartitionState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if let Self::Topic(state) = self { state.name() } else { "FAILED" })
+        f.write_str(match self {
+            Self::Failed => "FAILED",
+            Self::Orphaned => "ORPHANED",
+            Self::Topic(state) => state.name(),
+        })
+    }
+}
+
+impl PartitionState {
+    fn of(topic: &TopicMirror, partition: i32, status: Option<&MirrorPartitionStatus>) -> Self {
+        let fault = status.and_then(|status| status.fault.as_ref()).map(|fault| fault.kind);
+        match () {
+            () if !topic.is_copying() => Self::Topic(topic.state_of(partition)),
+            () if fault.is_some_and(MirrorFaultKind::needs_operator) => Self::Failed,
+            () if topic.is_orphan || fault == Some(MirrorFaultKind::TopicDeleted) => Self::Orphaned,
+            () => Self::Topic(topic.state),
+        }
     }
 }
 
@@ -107,7 +129,9 @@ impl MirrorPartition {
             (None, _) => Some("the partition has no leader".to_owned()),
             (Some(leader), None) => Some(format!("its leader, broker {leader}, did not report on it")),
             _ if self.is_source_written() => Some("the source was written to after the stop".to_owned()),
-            _ => self.fault().map(|fault| fault.detail.clone()),
+            (_, Some(status)) => self.fault().map(|fault| fault.detail.clone()).or_else(|| {
+                (status.has_holes == Some(true)).then(|| "some of its records here are corrupt or missing".to_owned())
+            }),
         }
     }
 }
@@ -133,7 +157,7 @@ impl MirrorTopic {
     /// Whether records may still arrive from the source.
     #[must_use]
     pub fn is_copying(&self) -> bool {
-        !matches!(self.mirror.state, TopicState::Stopping | TopicState::Stopped)
+        self.mirror.is_copying() && self.state() != PartitionState::Orphaned
     }
 }
 
@@ -166,19 +190,10 @@ impl Mirror {
         self.syncs.iter().flat_map(|(id, syncs)| syncs.iter().flatten().map(|sync| (*id, sync)))
     }
 
-    /// What could not be copied besides records, one line for each distinct fault.
+    /// What is not copied, apart from the records of partitions that report a reason themselves.
     #[must_use]
-    pub fn sync_faults(&self) -> Vec<String> {
-        let mut lines = SortedSet::new();
-        for (_, sync) in self.sync_statuses() {
-            let task = super::json::task_name(sync.task);
-            lines.extend(sync.faults.items.iter().map(|SyncFault { resource, fault }| match resource {
-                Some(resource) => format!("{task}: {resource}: {}", fault.detail),
-                None => format!("{task}: {}", fault.detail),
-            }));
-            lines.extend((sync.faults.omitted > 0).then(|| format!("{task}: {} more", sync.faults.omitted)));
-        }
-        lines.into_iter().collect()
+    pub fn omissions(&self) -> Omissions {
+        Omissions::of(self.sync_statuses().map(|(_, sync)| sync))
     }
 
     /// The topics that match, or all.
@@ -213,13 +228,39 @@ impl Mirror {
         others.map(|(key, value)| (key.as_str(), value.as_deref().unwrap_or("(hidden)")))
     }
 
+    /// The [omissions](Self::omissions) that are not about to end, one line for each.
+    #[must_use]
+    pub fn omitted(&self) -> Vec<String> {
+        let mut omissions = self.omissions();
+        omissions.retain(|_, omission| matches!(omission.impact(), Impact::Note | Impact::Blocker));
+        lines(&omissions)
+    }
+
     /// Everything that is not being copied, one line for each reason.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
-        let mut lines = super::transition::reasons(self.partitions(), |_, partition| partition.reason());
-        lines.extend(self.sync_faults());
-        lines
+        let mut omissions = self.omissions();
+        omissions.retain(|_, it| it.impact() != Impact::Delay || it.duration_ms > Some(BRIEF_DELAY_MS));
+        problems(self.partitions(), &omissions)
     }
+}
+
+/// One line for each reason why something is not copied.
+pub(super) fn problems<'a>(
+    partitions: impl Iterator<Item = (&'a MirrorTopic, &'a MirrorPartition)>,
+    omissions: &Omissions,
+) -> Vec<String> {
+    // An orphan is among the omissions.
+    let live = partitions.filter(|(_, partition)| partition.state != PartitionState::Orphaned);
+    let of_partitions = super::transition::reasons(live, |_, partition| partition.reason());
+    of_partitions.into_iter().chain(lines(omissions)).collect()
+}
+
+pub(super) fn lines(omissions: &Omissions) -> Vec<String> {
+    let mut lines =
+        Vec::from_iter(omissions.iter().map(|(task, it)| format!("{}: {it}", super::json::task_name(task))));
+    lines.dedup();
+    lines
 }
 
 /// All mirrors of the cluster.
@@ -327,12 +368,7 @@ async fn add_topics(admin: &Admin, mirrors: &mut [Mirror]) -> Result<(), Error> 
         let mut statuses = reported.remove(&topic.name).unwrap_or_default();
         let partitions = topic.partitions.iter().map(|partition| {
             let status = partition.leader.and_then(|leader| statuses.remove(&(leader, partition.index)));
-            let fault = status.as_ref().and_then(|status| status.fault.as_ref());
-            let is_copying = !matches!(membership.state, TopicState::Stopping | TopicState::Stopped);
-            let state = match fault {
-                Some(fault) if is_copying && fault.kind.needs_operator() => PartitionState::Failed,
-                _ => PartitionState::Topic(membership.state),
-            };
+            let state = PartitionState::of(&membership, partition.index, status.as_ref());
             MirrorPartition {
                 index: partition.index,
                 leader: partition.leader,

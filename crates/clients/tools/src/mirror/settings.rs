@@ -7,19 +7,25 @@ use client::{
     admin::{AdminError, is_disabled},
 };
 use metadata::mirror::{MirrorConfig, Phase, TopicMirror, config_name, keys};
-use protocol::sorted::SortedMap;
+use protocol::{
+    sorted::SortedMap,
+    status::{Impact, SyncTask},
+};
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
-use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Usage, Value};
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Unattended, Usage, Value};
 
 use super::{
     Mirror, MirrorGuard, acls_to_change, cluster_defaults, config_change,
     report::{describe_one, statuses, stored, stored_one},
-    transition::update,
+    transition::{poll, update},
 };
 
 /// How long to wait for all brokers to know a change, so that the next command sees it.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long `create` waits for the first rounds, so that it can show what they do not copy.
+const FIRST_ROUNDS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Keys of a mirror, without their prefix. `None` removes one.
 pub type Settings = SortedMap<String, Option<String>>;
@@ -56,7 +62,18 @@ pub async fn create(admin: &Admin, name: &str, mut settings: Settings) -> Result
     }
     write(admin, name, settings).await?;
     propagate(admin, name, true).await;
-    describe_one(admin, name).await
+    let deadline = Instant::now() + FIRST_ROUNDS_TIMEOUT;
+    let pending = |mirror: &Mirror, _| Ok(Vec::from_iter((!has_reported(mirror)).then(String::new)));
+    Ok(poll(admin, name, deadline, &Unattended, pending).await?.0)
+}
+
+/// Whether each task has had a round that got as far as the source's listings.
+fn has_reported(mirror: &Mirror) -> bool {
+    let has_run = |task| mirror.sync_statuses().any(|(_, sync)| sync.task == task && sync.round_age_ms().is_some());
+    let mut tasks = [SyncTask::Topics, SyncTask::Offsets, SyncTask::Acls].into_iter();
+    let has_all = tasks.all(|task| has_run(task) || task == SyncTask::Acls && mirror.config.acl_principals.is_empty());
+    mirror.config.phase != Phase::Active
+        || has_all && mirror.omissions().iter().all(|(_, it)| it.impact() != Impact::Retry)
 }
 
 /// With `replaces_security`, the TLS and SASL keys that `settings` lacks are removed.
@@ -151,7 +168,8 @@ impl Plan for &mut DeletePlan {
         if self.mirror.config.phase != Phase::Stopped {
             super::transition::set_phase(admin, name, Phase::Stopped).await?;
         }
-        let next = |current: Option<&TopicMirror>| current.filter(|it| it.name != name || it.is_read_only()).cloned();
+        let next =
+            |_: &str, current: Option<&TopicMirror>| current.filter(|it| it.name != name || it.is_read_only()).cloned();
         update(admin, self.mirror.topics.iter().map(|topic| topic.name.clone()).collect(), next).await?;
         let keys = self.mirror.settings.keys().map(String::as_str).chain([keys::PHASE, keys::SOURCE_CLUSTER_ID]);
         write(admin, name, keys.map(|key| (key.to_owned(), None)).collect()).await?;

@@ -3,12 +3,12 @@
 use std::{convert::Infallible, time::Duration};
 
 use client::Admin;
-use metadata::mirror::{Patterns, Phase, TopicMirror, TopicState, config_name, keys};
+use metadata::mirror::{Patterns, Phase, Released, TopicMirror, TopicState, config_name, keys};
 use serde_json::{Value as Json, json};
 use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
 
 use super::{
-    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
+    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change, released_change,
     report::{memberships, stored_one},
     transition::{confirm, update},
 };
@@ -21,6 +21,10 @@ pub struct StartPlan {
     pub topics: Vec<String>,
     /// Those that already are. An earlier `start` may not have been confirmed.
     started: Vec<String>,
+    /// Copies of topics that the source has deleted. They stay writable.
+    pub orphans: Vec<String>,
+    /// The new `topics.released`, if the mirror takes names back.
+    released: Option<Released>,
     /// The mirror's `topics.include` afterward, so that matching topics created at the source are copied too.
     pub include: String,
     timeout: Duration,
@@ -32,38 +36,50 @@ impl StartPlan {
     pub async fn new(admin: &Admin, name: &str, patterns: Option<&Patterns>, timeout: Duration) -> Result<Self, Error> {
         let mirror = stored_one(admin, name).await?;
         let (own, exclude) = (&mirror.config.topics_include, &mirror.config.topics_exclude);
+        let before = &mirror.config.topics_released;
+        let released =
+            Some(patterns.map(|patterns| before.without(patterns)).unwrap_or_default()).filter(|it| it != before);
         let patterns = patterns.unwrap_or(own);
         let all = admin.topics(None).await?;
         let names = all.iter().map(|topic| &topic.name);
-        let names = names.filter(|name| !name.starts_with("__") && patterns.matches(name) && !exclude.matches(name));
-        let (mut topics, mut started) = (Vec::new(), Vec::new());
+        let names = names.filter(|name| patterns.selects_topic(name) && !exclude.matches(name));
+        let (mut topics, mut started, mut orphans) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, membership) in memberships(admin, names).await? {
-            match membership?.filter(TopicMirror::is_read_only) {
+            match membership?.filter(|it| it.is_read_only() || it.is_orphan && it.name == name) {
+                Some(current) if !current.is_read_only() => orphans.push(topic),
                 None => topics.push(topic),
                 Some(current) if current.name == name && current.state != TopicState::Stopping => started.push(topic),
                 Some(current) => return Err(MirrorGuard::OtherMirror { topic, mirror: current.name }.into()),
             }
         }
-        if topics.is_empty() && started.is_empty() {
+        if topics.is_empty() && started.is_empty() && released.is_none() {
             return Err(MirrorGuard::NoTopics.into());
         }
         let (source, include) = (mirror.source().to_owned(), own.union(patterns));
-        Ok(Self { mirror: name.to_owned(), source, topics, started, include, timeout, is_applied: false })
+        Ok(Self {
+            mirror: name.to_owned(),
+            source,
+            topics,
+            started,
+            orphans,
+            released,
+            include,
+            timeout,
+            is_applied: false,
+        })
     }
 
     async fn start(&mut self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<(), Error> {
         let name = &self.mirror;
         self.is_applied = true;
-        let next = |current: Option<&TopicMirror>| match current {
+        let next = |_: &str, current: Option<&TopicMirror>| match current {
             Some(current) if current.is_read_only() => Some(current.clone()),
-            _ => Some(TopicMirror {
-                revision: current.map_or(1, |stopped| stopped.revision.saturating_add(1)),
-                ..TopicMirror::new(name, TopicState::LogAlignment)
-            }),
+            _ => Some(TopicMirror::joining(current, name)),
         };
         let revisions = update(admin, self.topics.iter().chain(&self.started).cloned().collect(), next).await?;
         let include = config_change(config_name(name, keys::TOPICS_INCLUDE), Some(self.include.clone()));
-        let settings = [include, phase_change(name, Phase::Active)];
+        let mut settings = vec![include, phase_change(name, Phase::Active)];
+        settings.extend(self.released.iter().map(|released| released_change(name, released)));
         admin.alter_configs(&cluster_defaults(), &settings, false).await.requires(acls_to_change())?;
         confirm(admin, name, &revisions, self.timeout, progress, |_, _| None).await.map(drop)
     }
@@ -88,6 +104,12 @@ impl Plan for &mut StartPlan {
 
 impl ToJson for StartPlan {
     fn to_json(&self) -> Json {
-        json!({ "mirror": self.mirror, "executed": self.is_applied, "topics": self.topics, "topics_include": self.include })
+        json!({
+            "mirror": self.mirror,
+            "executed": self.is_applied,
+            "topics": self.topics,
+            "topics_include": self.include,
+            "orphans": self.orphans,
+        })
     }
 }

@@ -1,24 +1,29 @@
 //! Makes mirror topics writable: once they have everything, or at once if the source is lost.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, ops::Range, time::Duration};
 
-use client::Admin;
+use client::{
+    Admin,
+    admin::{AdminError, Refusal},
+};
 use metadata::mirror::{
-    Patterns, Phase, TopicMirror, TopicState,
-    readiness::{QUIET_MS, StopBlocker, stop_blocker},
+    Omissions, Patterns, Phase, Released, TopicMirror, TopicState,
+    readiness::{Awaited, Next, Observation, PlannedStop, QUIET_MS, StopBlocker, stop_blocker},
 };
 use protocol::{
+    ErrorCode,
     sorted::SortedSet,
-    status::{SyncStatus, SyncTask},
-    types::{Offset, TopicPartition},
+    status::{Impact, MirrorFaultKind, SyncTask},
+    types::{Monotonic, Offset, TopicPartition},
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
-use tools_common::{Change, Error, Plan, Progress, ToJson, Value, cancellable};
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
 
 use super::{
-    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
-    report::describe_one,
+    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, PartitionState, Waiting, acls_to_change, cluster_defaults,
+    released_change,
+    report::{self, describe_one},
     transition::{confirm, poll, reasons, set_phase, update},
 };
 
@@ -35,13 +40,6 @@ pub struct StopPoint {
     pub open_transactions: Option<usize>,
 }
 
-/// The source's partitions when they were first all ready for a stop.
-struct Ready {
-    since: Instant,
-    ends: Vec<Option<Offset>>,
-    idle: Vec<Option<u64>>,
-}
-
 #[derive(Debug)]
 pub struct StopPlan {
     pub mirror: String,
@@ -49,10 +47,13 @@ pub struct StopPlan {
     /// The topics that become writable.
     pub topics: SortedSet<String>,
     pub points: Vec<StopPoint>,
-    /// What the mirror has failed to copy besides records.
-    pub sync_faults: Vec<String>,
+    /// What the stop leaves behind, apart from the lag in `points`. One line for each reason.
+    pub not_copied: Vec<String>,
+    omissions: Omissions,
     /// Whether the copying of new topics and of ACLs ends too.
     pub ends_mirror: bool,
+    /// The new `topics.released`, if a partial stop changes it.
+    released: Option<Released>,
     /// `None` for the whole mirror.
     patterns: Option<Patterns>,
     timeout: Duration,
@@ -73,19 +74,55 @@ impl StopPlan {
         let aligning = selected.iter().filter(|topic| topic.mirror.state == TopicState::LogAlignment).count();
         let undoes_start =
             aligning > 0 && aligning == mirror.topics.iter().filter(|it| it.mirror.is_read_only()).count();
+        let before = &mirror.config.topics_released;
         let mut plan = Self {
             mirror: name.to_owned(),
             is_forced,
             topics: SortedSet::new(),
             points: Vec::new(),
-            sync_faults: Vec::new(),
+            not_copied: Vec::new(),
+            omissions: Omissions::default(),
             ends_mirror: (patterns.is_none() || undoes_start) && mirror.config.phase != Phase::Stopped,
+            released: patterns.map(|patterns| before.with(patterns)).filter(|released| released != before),
             patterns: patterns.cloned(),
             timeout,
             is_applied: false,
         };
         plan.record(&mirror);
+        if !is_forced {
+            plan.check(&mirror)?;
+        }
         Ok(plan)
+    }
+
+    /// Whether it would change nothing.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.topics.is_empty() && !self.ends_mirror && self.released.is_none()
+    }
+
+    /// Fails if a planned stop cannot succeed without an operator, so that a dry run tells before the source is fenced.
+    fn check(&self, mirror: &Mirror) -> Result<(), Error> {
+        let mut stop = PlannedStop::new(self.patterns.clone());
+        let seen = self.observe(mirror, Monotonic::default(), Monotonic::default());
+        let has_holes =
+            seen.partitions.iter().any(|(topic, status)| stop_blocker(topic, *status) == Some(StopBlocker::Holes));
+        match has_holes || stop.next(&seen) == Next::Reject {
+            true => Err(self.not_caught_up(self.lasting_obstacles(mirror, &stop.obstacles(&seen)))),
+            false => Ok(()),
+        }
+    }
+
+    fn observe<'a>(&self, mirror: &'a Mirror, requested: Monotonic, received: Monotonic) -> Observation<'a> {
+        let partitions = self.partitions(mirror).map(|(topic, partition)| (&topic.mirror, partition.status.as_ref()));
+        let syncs = mirror.syncs.iter().map(|(id, syncs)| (*id, syncs.as_deref().unwrap_or_default()));
+        Observation {
+            config: &mirror.config,
+            partitions: partitions.collect(),
+            syncs: syncs.collect(),
+            requested,
+            received,
+        }
     }
 
     fn read_only<'a>(&self, mirror: &'a Mirror) -> impl Iterator<Item = &'a MirrorTopic> {
@@ -117,7 +154,11 @@ impl StopPlan {
         self.points.retain(|point| !names.contains(&*point.partition.topic));
         self.points.extend(points);
         self.topics.extend(names.iter().cloned());
-        self.sync_faults = mirror.sync_faults();
+        self.omissions = mirror.omissions().concerning(self.patterns.as_ref());
+        // A planned stop waits for what is only delayed.
+        let is_left = |impact| self.is_forced || impact != Impact::Delay;
+        self.omissions.retain(|_, it| is_left(it.impact()) && it.fault.kind != MirrorFaultKind::Released);
+        self.not_copied = report::problems(self.partitions(mirror), &self.omissions);
         names
     }
 
@@ -129,21 +170,23 @@ impl StopPlan {
                 true => describe_one(admin, &name).await?,
                 false => self.catch_up(admin, progress).await?,
             };
+            if let Some(released) = self.released.as_ref().filter(|it| **it != mirror.config.topics_released) {
+                self.set_released(admin, released).await?;
+            }
             let topics = self.record(&mirror);
             self.is_applied = true;
             if self.ends_mirror {
                 set_phase(admin, &name, Phase::Stopped).await?;
             }
-            let next = |current: Option<&TopicMirror>| match current {
-                Some(current) if current.name == name && current.state < TopicState::Stopping => {
-                    Some(current.stopping())
-                }
+            let next = |_: &str, current: Option<&TopicMirror>| match current {
+                Some(current) if current.name == name && current.is_copying() => Some(current.stopping()),
                 other => other.cloned(),
             };
             let revisions = update(admin, topics, next).await?;
             let unfinished = |topic: &MirrorTopic, partition: &MirrorPartition| {
                 let follows = partition.status.as_ref().is_some_and(|status| status.revision >= topic.mirror.revision);
-                (topic.mirror.is_read_only() || !follows).then_some("the topic is not writable yet")
+                let is_writable = partition.state == PartitionState::Topic(TopicState::Stopped);
+                (!is_writable || !follows).then_some("not writable yet")
             };
             let stopped = confirm(admin, &name, &revisions, self.timeout, progress, unfinished).await?;
             if self.read_only(&stopped).next().is_none() {
@@ -152,77 +195,79 @@ impl StopPlan {
         }
     }
 
-    /// Waits until the partitions are ready, and the rest has been copied once more since then.
+    /// A cluster of an earlier release does not know the setting, and keeps reserving the names.
+    async fn set_released(&self, admin: &Admin, released: &Released) -> Result<(), Error> {
+        match admin.alter_configs(&cluster_defaults(), &[released_change(&self.mirror, released)], false).await {
+            Err(AdminError::Refused(refusal)) if is_unknown_setting(&refusal) => Ok(()),
+            result => result.requires(acls_to_change()),
+        }
+    }
+
+    /// Waits until a planned stop is safe. If it gives up, the mirror keeps all its names.
     async fn catch_up(&self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<Mirror, Error> {
-        let mut ready: Option<Ready> = None;
+        let (mut stop, deadline) = (PlannedStop::new(self.patterns.clone()), Instant::now() + self.timeout);
+        let start = Instant::now();
+        let (next, mirror) = self.wait(admin, &mut stop, start..deadline, progress).await?;
+        if next == Next::Stop {
+            return Ok(mirror);
+        }
+        if let Some(released) = &self.released {
+            self.set_released(admin, released).await?;
+        }
+        let result = self.wait(admin, &mut stop, start..deadline, progress).await;
+        if result.is_err() && self.released.is_some() && !self.is_applied {
+            self.set_released(admin, &mirror.config.topics_released).await?;
+        }
+        Ok(result?.1)
+    }
+
+    /// Waits until `stop` can proceed.
+    async fn wait(
+        &self,
+        admin: &Admin,
+        stop: &mut PlannedStop,
+        period: Range<Instant>,
+        progress: &dyn Progress<Waiting>,
+    ) -> Result<(Next, Mirror), Error> {
+        let (mut last, since_start) = (Next::Reject, |at: Instant| Monotonic::default() + (at - period.start));
         let pending = |mirror: &Mirror, requested: Instant| {
-            let blockers = |topic: &MirrorTopic, partition: &MirrorPartition| {
-                stop_blocker(&topic.mirror, partition.status.as_ref())
-            };
-            let lines = reasons(self.partitions(mirror), |topic, partition| {
-                let blocker = blockers(topic, partition)?;
-                Some(partition.reason().unwrap_or_else(|| explain(&blocker)))
-            });
-            // Waiting does not help with these.
-            let is_hopeless = self.partitions(mirror).any(|(topic, partition)| match blockers(topic, partition) {
-                Some(StopBlocker::Fault(fault)) => fault.kind.needs_operator(),
-                blocker => blocker == Some(StopBlocker::Paused),
-            });
-            if is_hopeless {
-                return Err(self.not_caught_up(lines));
-            }
-            if !lines.is_empty() {
-                ready = None;
-                return Ok(lines);
-            }
-            let adds_topics = self.ends_mirror && mirror.config.phase == Phase::Active;
-            if !adds_topics && !self.read_only(mirror).any(MirrorTopic::is_copying) {
-                return Ok(Vec::new());
-            }
-            if self.lacks_metadata(mirror, adds_topics) {
-                return Err(self.not_caught_up(mirror.sync_faults()));
-            }
-            let ends = self.partitions(mirror).map(|(_, partition)| partition.status.as_ref()?.source_offset).collect();
-            let idle = self.partitions(mirror).map(|(topic, partition)| {
-                partition.status.as_ref().filter(|_| topic.is_copying())?.source_unchanged_ms
-            });
-            let idle = idle.collect::<Vec<_>>();
-            let Ready { since, idle: idle_before, .. } = match &ready {
-                Some(known)
-                    if known.ends == ends && known.idle.iter().zip(&idle).all(|(before, now)| before <= now) =>
-                {
-                    known
+            let seen = self.observe(mirror, since_start(requested), since_start(Instant::now()));
+            last = stop.next(&seen);
+            let explain = |awaited: &Awaited| match awaited {
+                Awaited::Partitions => self.blockers(mirror, |_| true),
+                Awaited::Round(_, Some(id)) => {
+                    vec![format!("broker {id} has not copied the latest committed offsets yet")]
                 }
-                _ => ready.insert(Ready { since: Instant::now(), ends, idle: idle.clone() }),
+                Awaited::Round(SyncTask::Acls, _) => vec!["the latest ACLs have not been copied yet".to_owned()],
+                Awaited::Round(..) => vec!["the latest topics and partitions have not been copied yet".to_owned()],
+                Awaited::Omissions => report::lines(&stop.obstacles(&seen)),
+                Awaited::SourceEnds => vec!["the source has not confirmed its end offsets yet".to_owned()],
             };
-            let mut lines = pending_syncs(mirror, requested.saturating_duration_since(*since), adds_topics);
-            // A silent source broker leaves the status unchanged, while its successor may take writes.
-            if idle_before.iter().zip(&idle).any(|(before, now)| now.is_some() && before == now) {
-                lines.push("the source has not confirmed its end offsets yet".to_owned());
+            match &last {
+                Next::Reject => Err(self.not_caught_up(self.lasting_obstacles(mirror, &stop.obstacles(&seen)))),
+                Next::Wait(awaited) => Ok(awaited.iter().flat_map(explain).collect()),
+                Next::Release | Next::Stop => Ok(Vec::new()),
             }
-            Ok(lines)
         };
-        match poll(admin, &self.mirror, Instant::now() + self.timeout, progress, pending).await? {
-            (mirror, reasons) if reasons.is_empty() => Ok(mirror),
+        match poll(admin, &self.mirror, period.end, progress, pending).await? {
+            (mirror, reasons) if reasons.is_empty() => Ok((last, mirror)),
             (_, reasons) => Err(self.not_caught_up(reasons)),
         }
     }
 
-    /// Whether a topic, a group or the ACLs cannot be copied. A round that skips them still counts as successful.
-    fn lacks_metadata(&self, mirror: &Mirror, is_whole: bool) -> bool {
-        let is_selected = |name: &String| self.patterns.as_ref().is_none_or(|patterns| patterns.matches(name));
-        mirror.sync_statuses().any(|(_, sync)| {
-            // An omitted fault may be a lasting one, of any resource.
-            if sync.faults.omitted > 0 && (is_whole || sync.task != SyncTask::Acls) {
-                return true;
-            }
-            let mut lasting = sync.faults.items.iter().filter(|item| item.fault.kind.needs_operator());
-            lasting.any(|item| match sync.task {
-                SyncTask::Topics => item.resource.as_ref().is_none_or(is_selected),
-                SyncTask::Acls => is_whole,
-                SyncTask::Offsets | SyncTask::Unknown => true,
-            })
+    fn blockers(&self, mirror: &Mirror, is_shown: impl Fn(&StopBlocker) -> bool) -> Vec<String> {
+        reasons(self.partitions(mirror), |topic, partition| {
+            let blocker = stop_blocker(&topic.mirror, partition.status.as_ref()).filter(&is_shown)?;
+            Some(partition.reason().unwrap_or_else(|| explain(&blocker)))
         })
+    }
+
+    fn lasting_obstacles(&self, mirror: &Mirror, obstacles: &Omissions) -> Vec<String> {
+        let mut obstacles = obstacles.clone();
+        obstacles.retain(|_, omission| omission.impact() >= Impact::Retry);
+        let is_lasting =
+            |it: &StopBlocker| matches!(it, StopBlocker::Fault(_) | StopBlocker::Paused | StopBlocker::Holes);
+        [self.blockers(mirror, is_lasting), report::lines(&obstacles)].concat()
     }
 
     fn not_caught_up(&self, reasons: Vec<String>) -> Error {
@@ -238,6 +283,7 @@ fn explain(blocker: &StopBlocker) -> String {
     match blocker {
         StopBlocker::Fault(fault) => fault.detail.clone(),
         StopBlocker::Paused => "paused; resume the mirror first".to_owned(),
+        StopBlocker::Holes => "corrupt or missing records have to be repaired first".to_owned(),
         StopBlocker::Unsettled => "the log is still being aligned with the source's".to_owned(),
         StopBlocker::SourceUnknown => "the end offset at the source is unknown".to_owned(),
         StopBlocker::Lag(_) => "records are still being copied".to_owned(),
@@ -246,29 +292,8 @@ fn explain(blocker: &StopBlocker) -> String {
     }
 }
 
-/// The recurring tasks without a successful round that started within `period`.
-fn pending_syncs(mirror: &Mirror, period: Duration, adds_topics: bool) -> Vec<String> {
-    let is_done = |sync: &SyncStatus, task| {
-        sync.task == task && sync.last_success_age_ms.is_some_and(|age| u128::from(age) < period.as_millis())
-    };
-    let mut lines = Vec::new();
-    for (id, syncs) in &mirror.syncs {
-        if !syncs.iter().flatten().any(|sync| is_done(sync, SyncTask::Offsets)) {
-            lines.push(format!("broker {id} has not copied the latest committed offsets yet"));
-        }
-    }
-    let copies_acls = adds_topics && !mirror.config.acl_principals.is_empty();
-    for (task, what, is_needed) in
-        [(SyncTask::Topics, "topics and partitions", true), (SyncTask::Acls, "ACLs", copies_acls)]
-    {
-        if is_needed && !mirror.sync_statuses().any(|(_, sync)| is_done(sync, task)) {
-            lines.push(format!("the latest {what} have not been copied yet"));
-        }
-    }
-    if !lines.is_empty() {
-        lines.extend(mirror.sync_faults());
-    }
-    lines
+fn is_unknown_setting(refusal: &Refusal) -> bool {
+    refusal.code == ErrorCode::INVALID_CONFIG && refusal.to_string().contains("unknown setting")
 }
 
 impl Plan for &mut StopPlan {
@@ -306,7 +331,8 @@ impl ToJson for StopPlan {
             "forced": self.is_forced,
             "topics": self.topics.iter().collect::<Vec<_>>(),
             "partitions": partitions.collect::<Json>(),
-            "not_copied": self.sync_faults,
+            "not_copied": self.not_copied,
+            "omissions": super::json::omissions(&self.omissions),
         })
     }
 }

@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep};
 use tools_common::{Error, Progress, Resource, ResultExt as _, human};
 
 use super::{
-    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, acls_to_change, cluster_defaults, config_change, phase_change,
+    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, PartitionState, acls_to_change, cluster_defaults, config_change,
+    phase_change,
     report::{describe_one, memberships},
 };
 
@@ -43,10 +44,7 @@ pub(super) fn reasons<'a>(
 }
 
 /// Writes the values once. `None` removes a topic from its mirror. Returns the topics that were rejected.
-pub(super) async fn write(
-    admin: &Admin,
-    values: Vec<(String, Option<TopicMirror>)>,
-) -> Result<Vec<(String, Error)>, Error> {
+async fn write(admin: &Admin, values: Vec<(String, Option<TopicMirror>)>) -> Result<Vec<(String, Error)>, Error> {
     let changes = values.into_iter().map(|(name, value)| {
         let change = config_change(TOPIC_CONFIG.to_owned(), value.map(|value| value.to_string()));
         (ConfigResource { kind: ResourceType::Topic, name }, change)
@@ -63,14 +61,14 @@ pub(super) async fn write(
 pub(super) async fn update(
     admin: &Admin,
     mut topics: SortedSet<String>,
-    next: impl Fn(Option<&TopicMirror>) -> Option<TopicMirror>,
+    next: impl Fn(&str, Option<&TopicMirror>) -> Option<TopicMirror>,
 ) -> Result<SortedMap<String, u64>, Error> {
     let mut revisions = SortedMap::new();
     for attempt in 1.. {
         let mut values = Vec::new();
         for (name, current) in memberships(admin, topics.iter()).await? {
             let current = current?;
-            let value = next(current.as_ref());
+            let value = next(&name, current.as_ref());
             revisions.extend(value.as_ref().map(|value| (name.clone(), value.revision)));
             if value != current {
                 values.push((name, value));
@@ -159,20 +157,38 @@ pub async fn set_paused(
     let named =
         |state| selected.iter().filter(move |topic| topic.mirror.state == state).map(|topic| topic.name.clone());
     let is_whole = patterns.is_none() && mirror.config.phase != Phase::Stopped;
-    if !is_whole && !selected.iter().any(|topic| topic.is_copying()) {
+    if !is_whole && !selected.iter().any(|topic| topic.mirror.is_copying()) {
         return Err(MirrorGuard::Stopped(name.to_owned()).into());
     }
-    if is_paused && named(TopicState::LogAlignment).next().is_some() {
-        return Err(MirrorGuard::Aligning(named(TopicState::LogAlignment).collect()).into());
+    let aligning = selected.iter().filter(|topic| topic.state() != PartitionState::Orphaned);
+    let aligning = aligning.filter(|topic| topic.mirror.state == TopicState::LogAlignment).map(|it| it.name.clone());
+    let aligning = aligning.collect::<Vec<_>>();
+    if is_paused && !aligning.is_empty() {
+        return Err(MirrorGuard::Aligning(aligning).into());
     }
     if is_whole {
         set_phase(admin, name, phase).await?;
     }
-    let next = |current: Option<&TopicMirror>| match current {
+    let next = |_: &str, current: Option<&TopicMirror>| match current {
         Some(current) if current.name == name && current.state == from => Some(current.next(to)),
         other => other.cloned(),
     };
     let revisions = update(admin, named(from).chain(named(to)).collect(), next).await?;
     confirm(admin, name, &revisions, timeout, progress, |_, _| None).await?;
     Ok(named(from).collect())
+}
+
+/// Removes the notes about skipped and unverified offsets from the topics that match, or from all. Returns those that
+/// had any.
+pub async fn dismiss(admin: &Admin, name: &str, patterns: Option<&Patterns>) -> Result<Vec<String>, Error> {
+    let dismissed = |current: &TopicMirror| {
+        let mut next = current.next(current.state);
+        next.findings.dismiss();
+        (current.is_copying() && next.findings != current.findings).then_some(next)
+    };
+    let mirror = describe_one(admin, name).await?;
+    let noted = mirror.select(patterns)?.into_iter().filter(|topic| dismissed(&topic.mirror).is_some());
+    let topics = noted.map(|topic| topic.name.clone()).collect::<SortedSet<_>>();
+    update(admin, topics.clone(), |_, current| current.map(|it| dismissed(it).unwrap_or_else(|| it.clone()))).await?;
+    Ok(topics.into_iter().collect())
 }

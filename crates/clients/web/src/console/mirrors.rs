@@ -86,6 +86,7 @@ fn topics(mirror: &Mirror) -> Html {
         let is_troubled = one.partitions.iter().any(|partition| partition.reason().is_some());
         let (class, mark) = match state {
             PartitionState::Failed => ("stopped", "■"),
+            PartitionState::Orphaned => ("", "●"),
             _ if is_troubled => ("risk", "▲"),
             PartitionState::Topic(TopicState::Mirroring) if one.lag().is_some() => ("well", "●"),
             PartitionState::Topic(_) => ("", "●"),

@@ -80,7 +80,7 @@ fn write_repairs(node: &Node, out: &mut Writer) {
     out.counter("milena_repair_discarded_offsets", help, repairs.discarded_offsets.get());
     let label = |state: &RepairState| match state {
         RepairState::Repairing | RepairState::Unknown => "repairing",
-        RepairState::Waiting { .. } => "waiting",
+        RepairState::Waiting { .. } | RepairState::AwaitsMirror => "waiting",
         RepairState::NeedsSpace => "needs_space",
         RepairState::Lost => "lost",
     };

@@ -13,7 +13,7 @@ pub(super) fn write(node: &Node, now: Monotonic, out: &mut Writer) {
     }
     for (mirror, syncs) in node.mirroring.tasks.statuses(&node.image(), now) {
         // Before its first round has ended, a task's outcome is unknown.
-        for sync in syncs.iter().filter(|sync| sync.last_success_age_ms.is_some() || sync.faults.total() > 0) {
+        for sync in syncs.iter().filter(|sync| sync.last_round_age_ms.is_some() || sync.faults.total() > 0) {
             let task = match sync.task {
                 SyncTask::Topics => "topics",
                 SyncTask::Acls => "acls",

@@ -2,7 +2,7 @@
 
 use broker::node::Node;
 use http::metrics::Writer;
-use metadata::mirror::{TopicMirror, TopicState};
+use metadata::mirror::TopicMirror;
 use protocol::{
     status::{MirrorFaultKind, MirrorPartitionStatus},
     types::Monotonic,
@@ -27,10 +27,7 @@ fn count(partitions: Partitions<'_>, matches: fn(MirrorFaultKind) -> bool) -> Op
 pub(super) fn write(node: &Node, now: Monotonic, out: &mut Writer) {
     let (image, mirrors) = (node.image(), node.mirroring.fetchers.mirror_topics(now));
     let all = mirrors.iter().flat_map(|(mirror, topics)| topics.iter().map(move |topic| (mirror, topic)));
-    let is_active = |topic: &str| {
-        TopicMirror::of_topic(&image, topic)
-            .is_some_and(|mirror| !matches!(mirror.state, TopicState::Stopping | TopicState::Stopped))
-    };
+    let is_active = |topic: &str| TopicMirror::of_topic(&image, topic).is_some_and(|mirror| mirror.is_copying());
     let topics: Vec<_> = all.filter(|(_, topic)| is_active(&topic.topic)).collect();
     let mut gauge = |name: &str, help: &str, value: fn(Partitions<'_>) -> Option<f64>| {
         let mut family = out.gauges(name, help);

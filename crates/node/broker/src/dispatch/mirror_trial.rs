@@ -1,8 +1,8 @@
 //! The trial connection to a mirror's source, before a change of its servers or credentials reaches the controller.
 //!
-//! The broker that receives the request authorizes and validates it, and fetches metadata with the new settings. Then
-//! it forwards the request, with the source's cluster ID added. A failure rejects the whole request. Requests that are
-//! sent directly to a controller get no trial, because only brokers need to reach a source.
+//! The broker that receives the request authorizes and validates it, and fetches the API versions and metadata with the
+//! new settings. Then it forwards the request, with the source's cluster ID added. A failure rejects the whole request.
+//! Requests that are sent directly to a controller get no trial, because only brokers need to reach a source.
 
 use std::{
     sync::Arc,
@@ -20,6 +20,7 @@ use protocol::{
     ErrorCode,
     api::{self, FRAME_SIZE_LEN},
     messages::{
+        api_versions::ApiVersionsRequest,
         incremental_alter_configs::{
             AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
         },
@@ -173,7 +174,10 @@ impl DelayedOperation for Trials {
 struct Trial {
     mirror: Arc<str>,
     client: SourceClient,
+    copies_offsets: bool,
+    /// ApiVersions, and then Metadata.
     request: SourceRequest,
+    has_versions: bool,
     untried: usize,
     server_ms: u64,
 }
@@ -181,10 +185,11 @@ struct Trial {
 impl Trial {
     fn new(config: MirrorConfig, outbox: &Outbox, now: Monotonic, deadline: Monotonic) -> Self {
         let (mirror, servers) = (Arc::clone(&config.name), config.bootstrap_servers.len().max(1));
-        let server_ms = (TOTAL_MS / servers as u64).max(SERVER_MS_MIN);
+        let (server_ms, copies_offsets) =
+            ((TOTAL_MS / servers as u64).max(SERVER_MS_MIN), !config.groups_include.is_empty());
         let mut client = SourceClient::new(Arc::new(config));
-        let request = request_brokers(&mut client, outbox, now.plus_ms(server_ms).min(deadline));
-        Self { mirror, client, request, untried: servers - 1, server_ms }
+        let request = request_versions(&mut client, outbox, now.plus_ms(server_ms).min(deadline));
+        Self { mirror, client, copies_offsets, request, has_versions: false, untried: servers - 1, server_ms }
     }
 
     /// The source's cluster ID, if it reports one.
@@ -195,11 +200,19 @@ impl Trial {
         deadline: Monotonic,
         waker: &Waker,
     ) -> Poll<Result<Option<String>, MirrorFault>> {
+        let until = now.plus_ms(self.server_ms).min(deadline);
         let response = loop {
             match ready!(self.client.poll(&mut self.request, now, waker)) {
                 Err(fault) if fault.kind == MirrorFaultKind::Unreachable && self.untried > 0 && now < deadline => {
-                    self.untried -= 1;
-                    self.request = request_brokers(&mut self.client, outbox, now.plus_ms(self.server_ms).min(deadline));
+                    (self.untried, self.has_versions) = (self.untried - 1, false);
+                    self.request = request_versions(&mut self.client, outbox, until);
+                }
+                Ok(response) if !self.has_versions => {
+                    let versions = mirroring::decode::<ApiVersionsRequest<'_>>(&response)?;
+                    mirroring::check_versions(&versions, self.copies_offsets)?;
+                    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
+                    (self.request, self.has_versions) =
+                        (self.client.send(outbox, Target::Any, request, i16::MAX, until), true);
                 }
                 outcome => break outcome?,
             }
@@ -213,7 +226,6 @@ impl Trial {
     }
 }
 
-fn request_brokers(client: &mut SourceClient, outbox: &Outbox, deadline: Monotonic) -> SourceRequest {
-    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    client.send(outbox, Target::Any, request, i16::MAX, deadline)
+fn request_versions(client: &mut SourceClient, outbox: &Outbox, deadline: Monotonic) -> SourceRequest {
+    client.send(outbox, Target::Any, ApiVersionsRequest::default(), 0, deadline)
 }

@@ -35,7 +35,7 @@ pub(crate) fn handle(
     };
     let transactions = Arc::clone(&node.coordinators.transactions);
     let reply = if version >= 5 && transactions.is_last_epoch(request.producer_epoch) {
-        node.controller_clients.producer_ids.next().and_then(now, move |id, now| match id {
+        node.controller_clients.producer_ids.next(&node.image()).and_then(now, move |id, now| match id {
             Ok(id) => {
                 end.fresh = Some(id);
                 Reply::later(transactions.submit(Request::End(end), now))

@@ -42,7 +42,7 @@ pub(crate) fn handle(
     };
     let Some(transactional_id) = &request.transactional_id else {
         let given = move |id| given(Producer { id, epoch: ProducerEpoch(0) });
-        return node.controller_clients.producer_ids.next().map(move |id| id.map_or_else(refused, given));
+        return node.controller_clients.producer_ids.next(&node.image()).map(move |id| id.map_or_else(refused, given));
     };
     if transactional_id.is_empty() {
         return refused(ErrorCode::INVALID_REQUEST).into();
@@ -60,7 +60,7 @@ pub(crate) fn handle(
     let (transactions, version, audit) =
         (Arc::clone(&node.coordinators.transactions), cx.version(), cx.audit_context());
     // The coordinator does not always need a new id, but only it knows when. Ids never run out, so some may be wasted.
-    let asked = node.controller_clients.producer_ids.next().and_then(now, move |fresh, now| match fresh {
+    let asked = node.controller_clients.producer_ids.next(&node.image()).and_then(now, move |fresh, now| match fresh {
         Ok(fresh) => {
             let init = Init { transactional_id, timeout_ms, two_phase_commit, expected, fresh };
             Reply::later(transactions.submit_audited(&audit, Request::Init(init), now))

@@ -17,16 +17,14 @@ use std::{
 
 use coordinator::{
     group::{ShareBody, ShareResponse, Topics},
-    share_state::{Body, Response, SharePartitionKey},
+    share_state::{Body, Response},
 };
-use coordinator_runtime::{Gather, all};
+use coordinator_runtime::{Altered, Gather, ShareOffsets, all};
 use protocol::{
     ErrorCode,
     messages::{
         alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse},
-        delete_share_group_offsets::{
-            DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
-        },
+        delete_share_group_offsets::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse},
         describe_share_group_offsets::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponse,
             DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
@@ -260,67 +258,30 @@ pub(crate) fn alter(
     if let Err(error) = check_group(node, &request.group_id) {
         return failed(error, error.message()).into();
     }
-    let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
+    let offsets = ShareOffsets::new(&node.coordinators, request.group_id.to_text().into());
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let begun = node.coordinators.groups.submit_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.and_then(now, move |response, now| {
-        let (state_epoch, starts, others, new_topics, mut responses) = match response {
-            ShareResponse::Alter { state_epoch, starts, others, new_topics, response } => {
-                (state_epoch, starts, others, new_topics, response)
-            }
+        let alteration = match response {
+            ShareResponse::Alter(alteration) => alteration,
             ShareResponse::Refused(error, message) => return failed(error, message).into(),
             other => unreachable!("a change of offsets was answered with {other:?}"),
         };
-        let group = Arc::<str>::from(&*group_id.to_text());
-        let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
+        let names = alteration.response.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
         let names = names.collect::<SortedMap<_, _>>();
-        let under_way = audit.begin(offsets_set(&group_id, &names, starts.iter().collect()));
-        let pending = starts.iter().chain(&others).map(|(topic, partition, start)| {
-            let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
-            shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
-        });
-        Gather::reply(pending, |results| results).and_then(now, move |mut results, now| {
-            let ids = starts.iter().chain(&others).map(|(id, ..)| *id).collect::<Vec<_>>();
-            fail_whole_topics(&new_topics, &ids, &mut results);
-            let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
-            under_way.ended_with(&offsets_set(&group_id, &names, set.map(|(start, _)| start).collect()));
-            let (mut done, mut undone) = (Topics::new(), Topics::new());
-            for ((id, index, _), result) in starts.iter().chain(&others).zip(results) {
-                let Some(topic) = responses.iter_mut().find(|topic| topic.topic_id == *id) else { continue };
-                let name = Arc::<str>::from(&*topic.topic_name.to_text());
-                let topics = if result.error.is_none() { &mut done } else { &mut undone };
-                topics.entry(*id).or_insert_with(|| (name, SortedSet::new())).1.insert(*index);
-                let partition = topic.partitions.iter_mut().find(|of| of.partition_index == *index);
-                if let (Some(partition), false) = (partition, result.error.is_none()) {
-                    partition.error_code = result.error;
-                    partition.error_message = result.message.map(Into::into);
-                }
+        let under_way = audit.begin(offsets_set(&group_id, &names, &alteration.starts));
+        offsets.alter(alteration, now).map(move |Altered { starts, response }| {
+            under_way.ended_with(&offsets_set(&group_id, &names, &starts));
+            match response {
+                Ok(responses) => AlterShareGroupOffsetsResponse { responses, ..Default::default() },
+                Err((error, message)) => failed(error, message),
             }
-            let has_changes = !done.is_empty();
-            let note =
-                |topics, is_done| groups.submit_share(&group_id, ShareBody::Initialized { topics, is_done }, now);
-            all(vec![note(&done, true), note(&undone, false)]).map(move |noted| match noted[0] {
-                // The coordinator would initialize new partitions again, without these offsets.
-                ShareResponse::Refused(error, message) if has_changes => failed(error, message),
-                _ => AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() },
-            })
         })
     })
 }
 
-/// Gives all partitions of each of `topics` the error of one that failed. `ids` has the topic of each result.
-fn fail_whole_topics(topics: &SortedSet<Uuid>, ids: &[Uuid], results: &mut [coordinator::share_state::Response]) {
-    let failed = ids.iter().zip(results.iter()).filter(|(id, result)| topics.contains(*id) && !result.error.is_none());
-    let errors = failed.map(|(id, result)| (*id, (result.error, result.message))).collect::<SortedMap<_, _>>();
-    for (id, result) in ids.iter().zip(results) {
-        if let Some(error) = errors.get(id) {
-            (result.error, result.message) = *error;
-        }
-    }
-}
-
 /// The change for the log. It has no old offsets: only the share coordinators know them.
-fn offsets_set(group: &Str<'_>, names: &SortedMap<Uuid, String>, starts: Vec<&(Uuid, i32, Offset)>) -> Vec<Change> {
+fn offsets_set(group: &Str<'_>, names: &SortedMap<Uuid, String>, starts: &[(Uuid, i32, Offset)]) -> Vec<Change> {
     let name = |id| names.get(id).map_or("", String::as_str);
     let new = join_bounded(starts.iter().map(|(id, index, start)| format!("{}-{index}: {start}", name(id))));
     let change = Change::of("set offsets of a share group", "group", group).new_value(new);
@@ -347,61 +308,22 @@ pub(crate) fn delete(
     if let Err(error) = check_group(node, &request.group_id) {
         return failed(error, error.message()).into();
     }
-    let (shares, groups) = (Arc::clone(&node.coordinators.share_partitions), Arc::clone(&node.coordinators.groups));
+    let offsets = ShareOffsets::new(&node.coordinators, request.group_id.to_text().into());
     let (group_id, audit) = (request.group_id.clone().into_owned(), cx.audit_context());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
-    node.coordinators.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now).and_then(
-        now,
-        move |response, now| {
-            let (topics, mut responses) = match response {
-                ShareResponse::Delete { topics, response } => (topics, response),
-                ShareResponse::Refused(error, message) => return failed(error, message).into(),
-                other => unreachable!("the end of offsets was answered with {other:?}"),
-            };
-            let group = Arc::<str>::from(&*group_id.to_text());
-            let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
-            let pending = shares.ask_about(&group, &topics, &Body::Delete, now);
-            Gather::reply(pending, |results| results).and_then(now, move |results, now| {
-                let mut results = results.into_iter();
-                let mut deleted = Vec::new();
-                for (id, (name, partitions)) in &topics {
-                    let of_topic = results.by_ref().take(partitions.len()).collect::<Vec<_>>();
-                    let wrong = of_topic.iter().map(|result| result.error).find(|error| !error.is_none());
-                    if wrong.is_none() {
-                        deleted.push(*id);
-                    }
-                    responses.push(DeleteShareGroupOffsetsResponseTopic {
-                        topic_name: Str::from(name.to_string()),
-                        topic_id: *id,
-                        error_code: wrong.unwrap_or(ErrorCode::NONE),
-                        error_message: wrong.map(|error| error.message().into()),
-                    });
-                }
-                under_way.ended_with(&offsets_deleted(&group_id, deleted.iter().filter_map(|id| topics.get(id))));
-                let noted = groups.submit_share(&group_id, ShareBody::Deleted(&deleted), now);
-                noted.map(move |_| DeleteShareGroupOffsetsResponse {
-                    responses,
-                    ..DeleteShareGroupOffsetsResponse::default()
-                })
-            })
-        },
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use coordinator::share_state::Response;
-
-    use super::{ErrorCode, SortedSet, Uuid, fail_whole_topics};
-
-    #[test]
-    fn a_reset_of_a_new_topic_fails_as_a_whole() {
-        let (id, error, mut new) = (Uuid::default(), ErrorCode::COORDINATOR_NOT_AVAILABLE, SortedSet::new());
-        let mut results = [ErrorCode::NONE, error].map(|error| Response::error(error, None));
-        fail_whole_topics(&new, &[id, id], &mut results);
-        assert_eq!(results[0].error, ErrorCode::NONE);
-        new.insert(id);
-        fail_whole_topics(&new, &[id, id], &mut results);
-        assert_eq!(results[0].error, error);
-    }
+    let begun = node.coordinators.groups.submit_share(&request.group_id, ShareBody::Delete(&names), now);
+    begun.and_then(now, move |response, now| {
+        let (topics, mut responses) = match response {
+            ShareResponse::Delete { topics, response } => (topics, response),
+            ShareResponse::Refused(error, message) => return failed(error, message).into(),
+            other => unreachable!("the end of offsets was answered with {other:?}"),
+        };
+        let under_way = audit.begin(offsets_deleted(&group_id, topics.values()));
+        offsets.delete(topics.clone(), now).map(move |results| {
+            let deleted = results.iter().filter(|it| it.error_code.is_none());
+            under_way.ended_with(&offsets_deleted(&group_id, deleted.filter_map(|it| topics.get(&it.topic_id))));
+            responses.extend(results);
+            DeleteShareGroupOffsetsResponse { responses, ..DeleteShareGroupOffsetsResponse::default() }
+        })
+    })
 }

@@ -1,6 +1,8 @@
 //! What a mirror copies besides records: topics, configs, ACLs and committed offsets.
 
-use metadata::mirror::{MirrorConfig, TopicMirror, TopicState};
+use std::path::Path;
+
+use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     ErrorCode,
     api::ApiKey,
@@ -8,21 +10,24 @@ use protocol::{
         create_acls::{AclCreation, CreateAclsRequest},
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreateTopicsRequest},
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         find_coordinator::FindCoordinatorRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_fetch::OffsetFetchRequest,
         update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
     sorted::SortedSet,
-    status::{MirrorFaultKind, SyncStatus, SyncTask},
+    status::{MirrorFaultKind, MirrorPartitionStatus, RepairState, SyncStatus, SyncTask},
     types::Offset,
 };
+use storage::disk::read_file;
 
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
     permissions::AUTHORIZER,
-    requests::{only_produced, produce_request, set_configs},
+    repair,
+    requests::{DIR, fetch_partition, fetch_request, only_produced, produce_request, set_configs},
     transaction_failover::patiently,
 };
 
@@ -211,6 +216,7 @@ fn acls_are_created_and_deleted_for_the_selected_principals() {
     ["User:app-old", "User:local"].into_iter().for_each(|principal| grant(&mut cluster, principal));
     ["User:app-new", "User:remote"].into_iter().for_each(|principal| grant(&mut cluster.source().cluster, principal));
     create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
+    configure(&mut cluster, 4, "", &[("milena.mirror.dr.topics.include", "t")]);
     cluster.until("the ACLs", |cluster| principals(cluster) == ["User:app-new", "User:local"]);
 }
 
@@ -223,35 +229,94 @@ fn a_range_that_grants_access_is_reported_instead_of_copied() {
     create_acl(&mut cluster.source().cluster, "User:app-allowed", "10.0.0.0/8", ALLOW);
     create_acl(&mut cluster.source().cluster, "User:app-denied", "10.0.0.0/8", DENY);
     create_mirror(&mut cluster, "milena.mirror.dr.acls.principals", "User:app-.*");
+    configure(&mut cluster, 4, "", &[("milena.mirror.dr.topics.include", "t")]);
     cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Acls, MirrorFaultKind::Unsupported));
     cluster.until("the denial", |cluster| !principals(cluster).is_empty());
     assert_eq!(principals(&cluster), ["User:app-denied"]);
 }
 
 #[test]
-fn no_topics_or_acls_are_copied_while_a_log_is_being_aligned() {
+fn a_topic_that_cannot_be_aligned_holds_up_neither_topics_nor_acls() {
     let mut cluster = with_source(1, &SECURED, &SECURED);
     grant(&mut cluster, "User:app");
     // The source lacks this topic, so it stays in LOG_ALIGNMENT.
     create(&mut cluster, "own");
     create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "own");
     configure(&mut cluster, 2, "own", &[("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")]);
-    cluster.until("the cluster ID", |cluster| {
-        MirrorConfig::all(&cluster.node(0).image()).iter().any(|mirror| mirror.source_cluster_id.is_some())
-    });
     let selection = [("milena.mirror.dr.topics.include", "own,t"), ("milena.mirror.dr.acls.principals", "User:app")];
     configure(&mut cluster, 4, "", &selection);
-    for task in [SyncTask::Topics, SyncTask::Acls] {
-        cluster.until("the delay", |cluster| {
-            let sync = status(cluster, 0, task);
-            sync.is_some_and(|sync| sync.faults.items.iter().any(|it| it.fault.detail.contains("LOG_ALIGNMENT")))
-        });
-    }
-    assert_eq!(state(&cluster, "t"), None);
-    assert_eq!(principals(&cluster), ["User:app"]);
-
-    configure(&mut cluster, 2, "own", &[("milena.mirror", "name=dr,state=STOPPED,revision=2")]);
     cluster.until("the topic and the ACLs", |cluster| state(cluster, "t").is_some() && principals(cluster).is_empty());
+    assert_eq!(state(&cluster, "own"), Some(TopicState::LogAlignment));
+}
+
+fn produce_at_source(cluster: &mut Cluster, value: &str) {
+    let produced = cluster.source().cluster.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&[value]))]));
+    assert_eq!(only_produced(produced).error_code, ErrorCode::NONE);
+}
+
+fn partition_status(cluster: &Cluster) -> Option<MirrorPartitionStatus> {
+    cluster.node(0).mirroring.fetchers.mirror_topics(cluster.now.mono).remove("dr")?.pop()?.partitions.pop()
+}
+
+fn has_copied(cluster: &Cluster, end: i64) -> bool {
+    partition_status(cluster).is_some_and(|it| it.destination_offset == Offset(end) && it.has_holes == Some(false))
+}
+
+#[test]
+fn the_only_replica_is_repaired_from_the_source() {
+    for corrupt in ["first", "last"] {
+        let mut cluster = with_source(1, &[], &[]);
+        ["first", "second", "last"].into_iter().for_each(|value| produce_at_source(&mut cluster, value));
+        create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+        cluster.until("the copy", |cluster| has_copied(cluster, 6));
+        cluster.source().is_reachable = false;
+        cluster.pass(3000);
+        let (disk, segment) = (&cluster.members[0].disk, Path::new(DIR).join(format!("t-0/{:020}.log", 0)));
+        let intact = read_file(disk, &segment, 1 << 20).expect("a segment");
+        disk.flip_bit(
+            &segment,
+            intact.windows(corrupt.len()).position(|it| it == corrupt.as_bytes()).expect("the value"),
+            0,
+        );
+        (3..6).for_each(|offset| _ = cluster.ask(0, 12, &fetch_request(&[("t", &[fetch_partition(0, offset)])])));
+        cluster.until("the wait", |cluster| repair::state(cluster, 0) == Some(RepairState::AwaitsMirror));
+        assert_eq!(partition_status(&cluster).and_then(|status| status.has_holes), Some(true));
+
+        produce_at_source(&mut cluster, "later");
+        cluster.source().is_reachable = true;
+        cluster.until("the repair", |cluster| has_copied(cluster, 7) && repair::state(cluster, 0).is_none());
+        assert!(read_file(&cluster.members[0].disk, &segment, 1 << 20).expect("a segment").starts_with(&intact));
+    }
+}
+
+#[test]
+fn a_divergence_survives_a_restart_although_the_source_has_deleted_the_evidence() {
+    let mut cluster = with_source(1, &[], &[]);
+    create(&mut cluster, "t");
+    cluster.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&["stranded"]))]));
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+    // As if the log had been aligned, and the source had then lost the record.
+    let mut member = TopicMirror::new("dr", TopicState::LogAlignment);
+    cluster.source().is_reachable = false;
+    for _ in 0..2 {
+        configure(&mut cluster, 2, "t", &[("milena.mirror", member.to_string().leak())]);
+        member = member.next(TopicState::Mirroring);
+    }
+    cluster.source().is_reachable = true;
+    let has_finding = |cluster: &Cluster| {
+        TopicMirror::of_topic(&cluster.node(0).image(), "t").is_some_and(|it| !it.findings.is_empty())
+    };
+    cluster.until("the finding", has_finding);
+    cluster.stop(0);
+    let topics =
+        vec![DeleteRecordsTopic { name: "t".into(), partitions: vec![DeleteRecordsPartition::before(0, Offset(3))] }];
+    cluster.source().cluster.ask(0, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
+    cluster.start(0);
+    let fault = |cluster: &Cluster| Some(partition_status(cluster)?.fault?.kind);
+    cluster
+        .until("the divergence", |cluster| fault(cluster) == Some(MirrorFaultKind::Diverged { offset: Offset::ZERO }));
+    cluster.pass(20_000);
+    assert!(has_finding(&cluster) && has_copied(&cluster, 1));
 }
 
 #[test]

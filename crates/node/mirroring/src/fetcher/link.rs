@@ -10,7 +10,7 @@ use std::{sync::Arc, task::Poll};
 use parking_lot::Mutex;
 use protocol::{
     Encode, ErrorCode,
-    api::Request,
+    api::{ApiKey, Request},
     messages::{
         fetch::{FetchRequest, FetchResponse, PartitionData},
         metadata::MetadataRequest,
@@ -37,7 +37,7 @@ use super::{
     slot::{Slot, Slots},
     status::Heartbeat,
 };
-use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected};
+use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected, require_version};
 
 mod queries;
 
@@ -301,10 +301,7 @@ impl Link {
 
     /// Decodes the response to a fetch or a probe, and obeys its throttle time.
     fn decode_fetch<'a>(&mut self, raw: &'a RawResponse, now: Monotonic) -> Result<FetchResponse<'a>, MirrorFault> {
-        if raw.version() < messages::MIN_FETCH_VERSION {
-            let detail = "mirrors require a source with the protocol of Kafka 2.1 or later".to_owned();
-            return Err(MirrorFault { kind: MirrorFaultKind::Unsupported, detail });
-        }
+        require_version(ApiKey::FETCH, Some(raw.version()))?;
         let response = decode::<FetchRequest<'_>>(raw)?;
         self.throttle(response.throttle_time_ms, now);
         Ok(response)

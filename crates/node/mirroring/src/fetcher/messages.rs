@@ -13,9 +13,6 @@ use replication::mirror::Fetched;
 
 use super::Key;
 
-/// Kafka 2.1, the first release with leader epochs in Fetch, and with Zstandard.
-pub(super) const MIN_FETCH_VERSION: i16 = 10;
-
 const LAST_FETCH_VERSION_BY_NAME: i16 = 12;
 
 pub(super) fn metadata(topics: Vec<String>) -> MetadataRequest<'static> {

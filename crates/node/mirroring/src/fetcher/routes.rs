@@ -199,10 +199,14 @@ impl Topic {
                 }
                 (None, _) => {
                     self.missing_since = Some(missing_since);
-                    let what = if error == ErrorCode::NONE { "partition" } else { "topic" };
-                    let fault = unreachable(&format!("the source does not have this {what}"));
-                    let is_deleted = now >= missing_since.plus_ms(MISSING_GRACE_MS);
-                    Err(if is_deleted { MirrorFault { kind: MirrorFaultKind::TopicDeleted, ..fault } } else { fault })
+                    let (kind, detail) = match error {
+                        ErrorCode::NONE => {
+                            (MirrorFaultKind::Unsupported, "the source lacks this partition; add it there")
+                        }
+                        _ => (MirrorFaultKind::TopicDeleted, "the source does not have this topic"),
+                    };
+                    let is_certain = now >= missing_since.plus_ms(MISSING_GRACE_MS);
+                    Err(if is_certain { MirrorFault { kind, ..unreachable(detail) } } else { unreachable(detail) })
                 }
                 (Some(partition), _) if partition.leader_id.0 < 0 => {
                     Err(unreachable("the partition has no leader at the source"))

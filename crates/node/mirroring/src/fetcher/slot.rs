@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use metadata::mirror::TopicState;
+use metadata::mirror::{FindingKind, TopicState};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::{MirrorFault, MirrorFaultKind},
-    types::{Monotonic, Offset, Uuid},
+    types::{Monotonic, Offset, OffsetRange, Uuid},
 };
-use replica_manager::{MirrorTerm, NotReady};
-use replication::mirror::{Append, Copier, Mode, Need};
+use replica_manager::{MirrorPosition, MirrorRead, MirrorTerm, NotReady};
+use replication::mirror::{Append, Copier, Mode, Need, Query};
 
 use super::{
     Context, Key, Tracked,
@@ -51,6 +51,13 @@ pub(super) struct Slot {
     /// Set once that session has reported on it.
     pub(super) heartbeat: Option<Arc<Heartbeat>>,
     downloads: Downloads,
+    /// Whether the log has followed the source's before, so that a later start there means skipped records.
+    has_copied: bool,
+    /// Findings that the topic's state has yet to record.
+    skipped: Option<OffsetRange>,
+    unverified: Option<OffsetRange>,
+    /// The offset for which a repair waits.
+    repair: Option<Offset>,
     after_stop: AfterStop,
     logged: Option<LoggedFault>,
     timer: Option<Monotonic>,
@@ -67,7 +74,7 @@ fn mode(state: TopicState) -> Mode {
 
 impl Slot {
     pub(super) fn new(tracked: Arc<Tracked>, term: MirrorTerm, now: Monotonic) -> Self {
-        Self {
+        let mut slot = Self {
             tracked,
             copier: Copier::new(mode(term.mirror.state), now),
             term,
@@ -77,24 +84,57 @@ impl Slot {
             is_in_session: false,
             heartbeat: None,
             downloads: Downloads::default(),
+            has_copied: false,
+            skipped: None,
+            unverified: None,
+            repair: None,
             after_stop: AfterStop::default(),
             logged: None,
             timer: None,
-        }
+        };
+        slot.inherit();
+        slot
+    }
+
+    fn recorded(&self, kind: FindingKind) -> Option<&OffsetRange> {
+        self.term.mirror.findings.get(kind, self.tracked.partition.index())
+    }
+
+    fn inherit(&mut self) {
+        let [has_diverged, is_incomplete] =
+            [FindingKind::Diverged, FindingKind::MissedCompaction].map(|kind| self.recorded(kind).is_some());
+        self.copier.inherit(has_diverged, is_incomplete);
     }
 
     fn is_stopped(&self) -> bool {
-        matches!(self.term.mirror.state, TopicState::Stopping | TopicState::Stopped)
+        !self.term.mirror.is_copying()
     }
 
     pub(super) fn change_term(&mut self, term: MirrorTerm, now: Monotonic) {
         // A revision that this worker has missed may have made the topic writable.
         let is_next = term.epoch == self.term.epoch && term.mirror.revision == self.term.mirror.revision + 1;
-        self.copier.change(mode(term.mirror.state), is_next && !self.is_stopped(), now);
+        let is_same_log = is_next && !self.is_stopped();
+        self.copier.change(mode(term.mirror.state), is_same_log, now);
         if term.mirror != self.term.mirror {
             self.after_stop = AfterStop::default();
         }
         (self.term, self.term_began_at, self.downloads) = (term, now, Downloads::default());
+        if !is_same_log {
+            self.inherit();
+        }
+        let is_new = |kind, found: &OffsetRange| !self.is_stopped() && self.recorded(kind) != Some(found);
+        (self.skipped, self.unverified) = (
+            self.skipped.clone().filter(|found| is_new(FindingKind::Skipped, found)),
+            self.unverified.clone().filter(|found| is_new(FindingKind::Unverified, found)),
+        );
+    }
+
+    /// What the copier needs, unless a repair can use the pause between two of its fetches.
+    pub(super) fn need(&self, now: Monotonic) -> Need {
+        match (self.copier.need(now), self.repair) {
+            (Need::Fetch(_), Some(offset)) => Need::Query(Query::Repair { offset }),
+            (need, _) => need,
+        }
     }
 
     /// The copier, with what it needs to compare logs.
@@ -122,12 +162,14 @@ impl Slot {
         };
         traffic.bytes.add(append.records.len() as u64);
         // A first copy misses nothing: it starts wherever the source does.
-        if append.restart_at.is_some() && Offset::ZERO < append.expected_end && append.expected_end < local.start {
-            traffic.skipped_offsets.add(local.start.0.abs_diff(append.expected_end.0));
+        let is_first_copy = !std::mem::replace(&mut self.has_copied, true) && append.expected_end == Offset::ZERO;
+        if let Some(skipped) = append.skipped().filter(|_| !is_first_copy) {
+            self.skipped = Some(self.skipped.take().map_or(skipped.start, |earlier| earlier.start)..skipped.end);
+            traffic.skipped_offsets.add(skipped.end.0.abs_diff(skipped.start.0));
             protocol::mark!("mirror.skips-deleted-records");
             tracing::warn!(
                 target: LOG_TARGET,
-                mirror = self.term.mirror.name, ?partition, from = %append.expected_end, to = %local.start,
+                mirror = self.term.mirror.name, ?partition, from = %skipped.start, to = %skipped.end,
                 "the source deleted records before they were copied; continuing at its log start offset"
             );
         }
@@ -150,8 +192,23 @@ impl Slot {
         if self.term.mirror.state == TopicState::Stopped {
             self.watch_source(roles, now);
         }
+        if let Some(offsets) = self.copier.take_unverified() {
+            self.unverified = Some(offsets).filter(|found| self.recorded(FindingKind::Unverified) != Some(found));
+        }
+        self.notice_repair(context);
         self.publish(context);
-        self.copier.need(now)
+        self.need(now)
+    }
+
+    /// The source's records fit into a hole only while the comparison holds. Without a fault, it is about to.
+    fn notice_repair(&mut self, context: &Context<'_>) {
+        let (reads, partition) = (&context.replicas.repairs.mirror_reads, &self.tracked.partition);
+        let is_stuck = self.copier.position().is_none()
+            && (self.copier.fault().is_some() || self.term.mirror.state != TopicState::Mirroring);
+        self.repair = reads.wanted(partition);
+        if let Some(offset) = self.repair.take_if(|_| is_stuck) {
+            reads.complete(partition, offset, MirrorRead::Unavailable);
+        }
     }
 
     pub(super) fn confirm_progress(&mut self) {
@@ -162,7 +219,7 @@ impl Slot {
 
     /// Measures the log against the source's last known end, before that is replaced. Appends do so by themselves.
     pub(super) fn note_committed(&mut self) {
-        if let Some((_, high_watermark)) = self.tracked.partition.mirror_position() {
+        if let Some(MirrorPosition { high_watermark, .. }) = self.tracked.partition.mirror_position() {
             self.confirm_progress();
             self.copier.progress_mut().advance(high_watermark, high_watermark);
         }
@@ -235,6 +292,8 @@ impl Slot {
             is_aligned: self.copier.is_aligned(),
             is_copying: self.copier.position().is_some(),
             fault: fault.cloned(),
+            skipped: self.skipped.clone(),
+            unverified: self.unverified.clone(),
             writes: self.after_stop.writes,
         });
     }

@@ -9,9 +9,9 @@ use metadata::mirror::TopicState;
 use protocol::{
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorTopicStatus},
-    types::{Monotonic, Offset},
+    types::{Monotonic, OffsetRange},
 };
-use replica_manager::{MirrorReadiness, MirrorTerm};
+use replica_manager::{MirrorPosition, MirrorTerm};
 use replication::mirror::Progress;
 use server_common::metrics::Counter;
 
@@ -61,11 +61,14 @@ pub(super) struct Report {
     /// Whether the last comparison still holds.
     pub(super) is_copying: bool,
     pub(super) fault: Option<MirrorFault>,
+    pub(super) skipped: Option<OffsetRange>,
+    pub(super) unverified: Option<OffsetRange>,
     pub(super) writes: SourceWrites,
 }
 
 impl Tracked {
-    fn status(&self, readiness: &MirrorReadiness, high_watermark: Offset, now: Monotonic) -> MirrorPartitionStatus {
+    fn status(&self, position: &MirrorPosition, now: Monotonic) -> MirrorPartitionStatus {
+        let (readiness, high_watermark) = (&position.readiness, position.high_watermark);
         let (mirror, guard) = (&readiness.mirror, self.report.lock());
         let report = guard.as_ref().filter(|report| report.term.mirror.name == mirror.name);
         let current =
@@ -82,6 +85,10 @@ impl Tracked {
             is_settled: is_settled && !readiness.is_truncation_pending,
             destination_offset: high_watermark,
             open_transactions: readiness.open_transactions,
+            stable_offsets: Some(position.stable_offsets.clone()),
+            has_holes: Some(position.has_holes),
+            skipped: current.and_then(|report| report.skipped.clone()),
+            unverified: current.and_then(|report| report.unverified.clone()),
             ..MirrorPartitionStatus::default()
         };
         let Some(report) = report else { return status };
@@ -94,7 +101,7 @@ impl Tracked {
         status.last_source_offset = progress.source_end();
         status.source_age_ms = progress.seen_at().map(|_| age_ms);
         status.fault = current.and_then(|report| report.fault.clone());
-        let is_stopped = matches!(mirror.state, TopicState::Stopping | TopicState::Stopped);
+        let is_stopped = !mirror.is_copying();
         if age_ms > MAX_AGE_MS && !is_stopped {
             let detail = format!("the source has not responded for {} seconds", age_ms / 1000);
             status.fault.get_or_insert(MirrorFault { kind: MirrorFaultKind::Unreachable, detail });
@@ -131,9 +138,10 @@ impl MirrorFetcherManager {
     pub fn mirror_topics(&self, now: Monotonic) -> SortedMap<String, Vec<MirrorTopicStatus>> {
         let mut mirrors: SortedMap<String, Vec<MirrorTopicStatus>> = SortedMap::new();
         for tracked in self.tracked_mirror_partitions() {
-            let Some((readiness, high_watermark)) = tracked.partition.mirror_position() else { continue };
-            let (topics, name) = (mirrors.entry(readiness.mirror.name.clone()).or_default(), tracked.partition.topic());
-            let status = tracked.status(&readiness, high_watermark, now);
+            let Some(position) = tracked.partition.mirror_position() else { continue };
+            let (topics, name) =
+                (mirrors.entry(position.readiness.mirror.name.clone()).or_default(), tracked.partition.topic());
+            let status = tracked.status(&position, now);
             match topics.last_mut().filter(|last| last.topic == name) {
                 Some(topic) => topic.partitions.push(status),
                 None => topics.push(MirrorTopicStatus { topic: name.to_owned(), partitions: vec![status] }),

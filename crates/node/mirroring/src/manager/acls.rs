@@ -14,21 +14,28 @@ use protocol::{
         create_acls::{AclCreation, CreateAclsRequest},
         delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
-        metadata::MetadataRequest,
     },
     status::{MirrorFault, MirrorFaultKind, SyncTask},
 };
+use server_common::RawResponse;
 
-use self::plan::Binding;
+use self::{
+    direction::Survey,
+    plan::{Binding, Reach},
+};
 use super::{
-    METADATA_VERSION, MirrorContext,
+    MirrorContext,
     controller::{BATCH_MAX, ControllerCall, Write},
-    fault, fault_of, require_cluster_id,
+    coverage, fault, omission, omission_of,
     rounds::{Round, Scope},
 };
 use crate::source_client::{self, SourceRequest, Target};
 
+mod direction;
 mod plan;
+
+/// Confluent Cloud lists its principals by number, unless it is asked for this one.
+const BY_RESOURCE_ID: &str = "UserV2:*";
 
 /// In a filter, the code that matches every value.
 const ANY: i8 = 1;
@@ -39,8 +46,12 @@ type Encoder = fn(&[Binding<'_>]) -> Write;
 pub(super) enum AclsRound {
     #[default]
     Start,
-    Identifying(SourceRequest),
-    Listing(SourceRequest),
+    Surveying(Survey),
+    Listing {
+        request: SourceRequest,
+        listings: Vec<RawResponse>,
+        yields: bool,
+    },
     Writing {
         /// Each with whether it widens access, which is unsafe after a rejected change.
         calls: VecDeque<(ControllerCall, bool)>,
@@ -62,44 +73,32 @@ impl Round for AclsRound {
                     let detail = "this cluster has no authorizer; set authorizer.class.name";
                     return Poll::Ready(Err(fault(MirrorFaultKind::Unsupported, detail)));
                 }
-                Self::Start => {
-                    cx.require_aligned(&scope.mirror)?;
-                    let request = MetadataRequest::default();
-                    Self::Identifying(cx.send(&mut scope.client, Target::Any, request, METADATA_VERSION))
+                Self::Start => Self::Surveying(Survey::new(cx, scope)),
+                Self::Surveying(survey) => {
+                    let yields = ready!(survey.poll(cx, scope))?;
+                    Self::Listing { request: list(cx, scope, None), listings: Vec::new(), yields }
                 }
-                Self::Identifying(request) => {
-                    let response = ready!(cx.receive(&mut scope.client, request))?;
-                    scope.client.update(&source_client::decode::<MetadataRequest<'_>>(&response)?)?;
-                    require_cluster_id(&scope.mirror)?;
-                    let request = DescribeAclsRequest {
-                        resource_type_filter: ANY,
-                        resource_name_filter: None,
-                        pattern_type_filter: ANY,
-                        principal_filter: None,
-                        host_filter: None,
-                        operation: ANY,
-                        permission_type: ANY,
+                Self::Listing { request, listings, yields } => {
+                    listings.push(ready!(cx.receive(&mut scope.client, request))?);
+                    let listed = listings.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+                    let is_number = |acl: Binding<'_>| {
+                        acl.principal.to_text().strip_prefix("User:").is_some_and(|it| it.parse::<u64>().is_ok())
                     };
-                    Self::Listing(cx.send(&mut scope.client, Target::Any, request, i16::MAX))
-                }
-                Self::Listing(request) => {
-                    let response = ready!(cx.receive(&mut scope.client, request))?;
-                    let listing = source_client::decode::<DescribeAclsRequest<'_>>(&response)?;
-                    if !listing.error_code.is_none() {
-                        return Poll::Ready(Err(source_client::rejected("DescribeAcls", listing.error_code)));
+                    if listed.len() == 1 && bindings(&listed).any(is_number) {
+                        *request = list(cx, scope, Some(BY_RESOURCE_ID));
+                        continue;
                     }
-                    cx.require_aligned(&scope.mirror)?;
-                    Self::Writing { calls: calls(cx, scope, &listing), was_rejected: false }
+                    Self::Writing { calls: calls(cx, scope, &listed, *yields), was_rejected: false }
                 }
                 Self::Writing { calls, was_rejected } => {
                     while let Some((call, widens)) = calls.front_mut() {
                         if !(*widens && *was_rejected) {
                             let results = ready!(call.poll(cx))?;
-                            let before = scope.faults.len();
-                            let faults = results.iter().filter_map(|it| Some(fault_of(&it.resource, it.fault()?)));
-                            scope.faults.extend(faults);
+                            let before = scope.omissions.len();
+                            let rejected = results.iter().filter_map(|it| Some(omission_of(&it.resource, it.fault()?)));
+                            scope.omissions.extend(rejected);
                             // A missing grant endangers nothing.
-                            *was_rejected |= !*widens && scope.faults.len() > before;
+                            *was_rejected |= !*widens && scope.omissions.len() > before;
                         }
                         calls.pop_front();
                     }
@@ -110,12 +109,30 @@ impl Round for AclsRound {
     }
 }
 
-fn calls(
-    cx: &MirrorContext<'_>,
-    scope: &mut Scope,
-    listing: &DescribeAclsResponse<'_>,
-) -> VecDeque<(ControllerCall, bool)> {
-    let source = listing.resources.iter().flat_map(|resource| {
+fn list(cx: &MirrorContext<'_>, scope: &mut Scope, principal: Option<&'static str>) -> SourceRequest {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: principal.map(Into::into),
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    cx.send(&mut scope.client, Target::Any, request, i16::MAX)
+}
+
+fn decode(response: &RawResponse) -> Result<DescribeAclsResponse<'_>, MirrorFault> {
+    let listing = source_client::decode::<DescribeAclsRequest<'_>>(response)?;
+    if listing.error_code.is_none() {
+        Ok(listing)
+    } else {
+        Err(source_client::rejected("DescribeAcls", listing.error_code))
+    }
+}
+
+fn bindings<'a>(listings: &'a [DescribeAclsResponse<'_>]) -> impl Iterator<Item = Binding<'a>> {
+    listings.iter().flat_map(|listing| &listing.resources).flat_map(|resource| {
         resource.acls.iter().map(move |acl| Binding {
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.borrowed(),
@@ -125,7 +142,15 @@ fn calls(
             operation: acl.operation,
             permission_type: acl.permission_type,
         })
-    });
+    })
+}
+
+fn calls(
+    cx: &MirrorContext<'_>,
+    scope: &mut Scope,
+    listings: &[DescribeAclsResponse<'_>],
+    yields: bool,
+) -> VecDeque<(ControllerCall, bool)> {
     let local = cx.image.acls.iter().map(|acl| Binding {
         resource_type: acl.resource_type,
         resource_name: acl.resource_name.borrowed(),
@@ -135,16 +160,26 @@ fn calls(
         operation: acl.operation,
         permission_type: acl.permission_type,
     });
-    let mut plan = plan::plan(&scope.mirror, &scope.mirrors, source, local);
+    let reach = Reach { mirror: &scope.mirror, members: &cx.members(&scope.mirror), yields };
+    let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
+    for expression in scope.mirror.acl_principals.iter() {
+        let has_match = bindings(listings).any(|acl| expression.matches(&acl.principal.to_text()));
+        scope.omissions.extend(coverage::check(expression, "principal", has_match, false));
+    }
+    if plan.has_yielded {
+        let detail = "the source still mirrors from this cluster, so only the ACLs of this mirror's own topics are \
+                      copied from it; change the others here";
+        scope.omissions.push(omission(fault(MirrorFaultKind::Differs, detail)));
+    }
     // An older source stores such a grant but ignores it, and its ACLs do not show that.
     let is_in_effect = cx.image.metadata_version() >= MetadataVersion::ACL_RANGES;
     for grant in plan.new_grants.extract_if(.., |acl| is_in_effect && acl.has_range()) {
         let detail = format!("the source may ignore its ACL that allows {}; create it by hand", grant.host);
-        scope.faults.push(fault_of(&grant.principal.to_text(), fault(MirrorFaultKind::Unsupported, detail)));
+        scope.omissions.push(omission_of(&grant.principal.to_text(), fault(MirrorFaultKind::Unsupported, detail)));
     }
     for (principal, other) in &plan.contested {
         let detail = format!("the mirror {other} also copies this principal's ACLs, so neither changes them");
-        scope.faults.push(fault_of(principal, fault(MirrorFaultKind::Unsupported, detail)));
+        scope.omissions.push(omission_of(principal, fault(MirrorFaultKind::Unsupported, detail)));
     }
     let (create, delete): (Encoder, Encoder) = (create, delete);
     let steps = [

@@ -3,7 +3,10 @@
 
 use std::task::Poll;
 
-use metadata::config::ResourceType;
+use metadata::{
+    config::ResourceType,
+    mirror::{TOPIC_CONFIG, TopicMirror},
+};
 use protocol::{
     ErrorCode,
     messages::{
@@ -26,8 +29,9 @@ pub(super) const BATCH_MAX: usize = 500;
 /// How often a waiting request checks whether another node has become the controller.
 const CHECK_MS: u64 = 250;
 
-/// The operation of IncrementalAlterConfigs that sets a value.
+/// Operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
+const DELETE: i8 = 1;
 
 pub(super) enum Write {
     CreateTopics(CreateTopicsRequest<'static>),
@@ -47,7 +51,15 @@ pub(super) struct Written {
 impl Written {
     pub(super) fn fault(&self) -> Option<MirrorFault> {
         let detail = || format!("this cluster rejected the change: {}", self.message);
-        (!self.error.is_none()).then(|| fault(MirrorFaultKind::Destination, detail()))
+        let kind = match self.error {
+            ErrorCode::NONE => return None,
+            ErrorCode::POLICY_VIOLATION
+            | ErrorCode::INVALID_CONFIG
+            | ErrorCode::INVALID_PARTITIONS
+            | ErrorCode::INVALID_TOPIC_EXCEPTION => MirrorFaultKind::Rejected,
+            _ => MirrorFaultKind::Destination,
+        };
+        Some(fault(kind, detail()))
     }
 }
 
@@ -129,14 +141,28 @@ pub(super) fn set_configs(
     name: &str,
     configs: impl IntoIterator<Item = (String, String)>,
 ) -> AlterConfigsResource<'static> {
-    let set = |(name, value): (String, String)| AlterableConfig {
+    change_configs(kind, name, configs.into_iter().map(|(name, value)| (name, Some(value))))
+}
+
+/// A change that sets `configs`, and deletes those without a value.
+pub(super) fn change_configs(
+    kind: ResourceType,
+    name: &str,
+    configs: impl IntoIterator<Item = (String, Option<String>)>,
+) -> AlterConfigsResource<'static> {
+    let change = |(name, value): (String, Option<String>)| AlterableConfig {
         name: name.into(),
-        config_operation: SET,
-        value: Some(value.into()),
+        config_operation: if value.is_some() { SET } else { DELETE },
+        value: value.map(Into::into),
     };
     AlterConfigsResource {
         resource_type: kind.code(),
         resource_name: name.to_owned().into(),
-        configs: configs.into_iter().map(set).collect(),
+        configs: configs.into_iter().map(change).collect(),
     }
+}
+
+/// A change that gives a topic its next mirror state.
+pub(super) fn set_state(topic: &str, next: &TopicMirror) -> AlterConfigsResource<'static> {
+    set_configs(ResourceType::Topic, topic, [(TOPIC_CONFIG.to_owned(), next.to_string())])
 }

@@ -1,16 +1,16 @@
-//! Repeats one task for each mirror, and reports how its last round went.
+//! Repeats one task for each mirror, and reports what its last round has not copied.
 
-use std::{sync::Arc, task::Poll};
+use std::{cmp::Reverse, sync::Arc, task::Poll};
 
 use metadata::mirror::MirrorConfig;
 use protocol::{
     sorted::SortedMap,
-    status::{Bounded, MirrorFault, SyncFault, SyncTask},
+    status::{Bounded, Impact, MirrorFault, Omission, SyncStatus, SyncTask},
     types::Monotonic,
 };
 use server_common::logging::STATE;
 
-use super::MirrorContext;
+use super::{MirrorContext, elapsed_ms, omission};
 use crate::source_client::SourceClient;
 
 /// From the start of a round to the start of the next one.
@@ -20,10 +20,10 @@ const RETRY_MS: u64 = 1_000;
 /// The same when something has changed.
 const INTERVAL_MIN_MS: u64 = 200;
 
-/// The most faults that a task lists in its status, and in the log.
-pub(super) const FAULTS_MAX: usize = 100;
+/// The most failures that a task lists in its status, and the most other omissions.
+const LISTED_MAX: usize = 100;
 
-/// One pass of a task. It starts as its default, and may be dropped at any point.
+/// The passes of a task. A pass may be abandoned at any point.
 pub(super) trait Round: Default {
     const TASK: SyncTask;
 
@@ -32,7 +32,12 @@ pub(super) trait Round: Default {
         true
     }
 
-    /// An error ends the round. Problems that affect only a part of it go to [`Scope::faults`].
+    /// Begins the next pass.
+    fn restart(&mut self) {
+        *self = Self::default();
+    }
+
+    /// An error ends the pass. Problems that affect only a part of it go to [`Scope::omissions`].
     fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>>;
 }
 
@@ -42,7 +47,7 @@ pub(super) struct Scope {
     /// All mirrors of the cluster.
     pub(super) mirrors: Arc<[Arc<MirrorConfig>]>,
     pub(super) client: SourceClient,
-    pub(super) faults: Vec<SyncFault>,
+    pub(super) omissions: Vec<Omission>,
 }
 
 impl Scope {
@@ -55,20 +60,51 @@ impl Scope {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Report {
-    /// The start of the last round that left nothing for a retry.
-    pub(super) last_success: Option<Monotonic>,
-    pub(super) faults: Bounded<SyncFault>,
+    /// The start of the last round that has ended, and of the last one that left nothing for a retry.
+    last_round: Option<Monotonic>,
+    last_success: Option<Monotonic>,
+    faults: Bounded<Omission>,
+    notes: Bounded<Omission>,
+}
+
+impl Report {
+    /// `more` are failures from outside the rounds.
+    pub(super) fn status<'a>(
+        &self,
+        task: SyncTask,
+        more: impl Iterator<Item = &'a Omission>,
+        now: Monotonic,
+    ) -> SyncStatus {
+        let (mut faults, more) = (self.faults.clone(), Bounded::first(LISTED_MAX, more.cloned()));
+        faults.items.extend(more.items);
+        faults.items.sort_by_key(|omission| Reverse(omission.impact()));
+        faults.omitted += more.omitted;
+        SyncStatus {
+            task,
+            last_success_age_ms: self.last_success.map(|at| elapsed_ms(at, now)),
+            faults,
+            notes: Some(self.notes.clone()),
+            last_round_age_ms: self.last_round.map(|at| elapsed_ms(at, now)),
+        }
+    }
+
+    fn listed(&self) -> impl Iterator<Item = &Omission> {
+        self.faults.items.iter().chain(&self.notes.items)
+    }
 }
 
 struct Task<R> {
     scope: Scope,
-    round: Option<R>,
+    round: R,
+    is_running: bool,
     started: Monotonic,
     due: Monotonic,
     has_failed: bool,
     report: Report,
-    /// The faults whose beginning has been logged.
-    logged: Vec<SyncFault>,
+    /// The lasting omissions of the last round that got through. They still apply while the source is unreachable.
+    lasting: Vec<Omission>,
+    /// The omissions whose beginning has been logged.
+    logged: Vec<Omission>,
 }
 
 /// The rounds of one task, for all mirrors.
@@ -87,7 +123,9 @@ impl<R: Round> Rounds<R> {
 
     /// Discards the running rounds and all past successes.
     pub(super) fn start_over(&mut self) {
-        self.tasks.values_mut().for_each(|task| (task.round, task.report.last_success) = (None, None));
+        for task in self.tasks.values_mut() {
+            (task.is_running, task.report.last_round, task.report.last_success) = (false, None, None);
+        }
         self.hurry();
         self.mirrors = None;
     }
@@ -116,18 +154,20 @@ impl<R: Round> Rounds<R> {
                     mirror: Arc::clone(mirror),
                     mirrors: Arc::clone(mirrors),
                     client: client(),
-                    faults: Vec::new(),
+                    omissions: Vec::new(),
                 },
-                round: None,
+                round: R::default(),
+                is_running: false,
                 started: now,
                 due: now,
                 has_failed: false,
                 report: Report::default(),
+                lasting: Vec::new(),
                 logged: Vec::new(),
             });
             if task.scope.mirror != *mirror {
                 // The running round was planned with the old settings.
-                (task.round, task.due) = (None, now);
+                (task.is_running, task.due) = (false, now);
             }
             if !task.scope.client.serves(mirror) {
                 task.scope.client = client();
@@ -142,49 +182,80 @@ impl<R: Round> Task<R> {
     /// Returns whether a round has ended.
     fn step(&mut self, cx: &MirrorContext<'_>) -> bool {
         let now = cx.now.mono;
-        if self.round.is_none() && cx.sleep_until(self.due).is_ready() {
-            (self.round, self.started, self.due) = (Some(R::default()), now, now.plus_ms(INTERVAL_MS));
-            self.scope.faults.clear();
+        if !self.is_running && cx.sleep_until(self.due).is_ready() {
+            (self.is_running, self.started, self.due) = (true, now, now.plus_ms(INTERVAL_MS));
+            self.round.restart();
+            self.scope.omissions.clear();
         }
-        let Some(Poll::Ready(result)) = self.round.as_mut().map(|round| round.poll(cx, &mut self.scope)) else {
+        let Some(Poll::Ready(result)) = self.is_running.then(|| self.round.poll(cx, &mut self.scope)) else {
             return false;
         };
-        self.round = None;
-        let mut faults = std::mem::take(&mut self.scope.faults);
-        faults.extend(result.err().map(|fault| SyncFault { resource: None, fault }));
+        self.is_running = false;
+        let is_complete = result.is_ok();
+        let mut omissions = std::mem::take(&mut self.scope.omissions);
+        omissions.extend(result.err().map(omission));
         // A retry would not help a resource that needs an operator, so the round has copied everything it could.
-        let has_failed = faults.iter().any(|it| it.resource.is_none() || !it.fault.kind.needs_operator());
+        let has_failed = omissions.iter().any(|it| match it.impact() {
+            Impact::Retry => true,
+            impact => impact == Impact::Blocker && it.resource.is_none(),
+        });
         if !has_failed {
             self.report.last_success = Some(self.started);
         } else if !self.has_failed {
             self.due = self.due.min(now.plus_ms(RETRY_MS));
         }
         self.has_failed = has_failed;
-        faults.sort_by(|a, b| a.resource.cmp(&b.resource));
-        faults.dedup_by(|a, b| is_same(a, b));
-        let faults = Bounded::first(FAULTS_MAX, faults);
-        self.log_changes(&faults.items);
-        self.report.faults = faults;
+        omissions.extend(self.lasting.iter().filter(|_| !is_complete).cloned());
+        self.publish(omissions);
+        if is_complete {
+            let lasting = self.report.listed().filter(|it| matches!(it.impact(), Impact::Note | Impact::Blocker));
+            self.lasting = lasting.map(|it| Omission { duration_ms: None, ..it.clone() }).collect();
+        }
         cx.wake_at(self.due);
         true
     }
 
-    /// A fault is logged once it has lasted for two rounds, because elections and open transactions cause brief ones.
-    fn log_changes(&mut self, faults: &[SyncFault]) {
+    fn publish(&mut self, mut omissions: Vec<Omission>) {
+        let order = |it: &Omission| (Reverse(it.impact()), it.resource.clone(), it.topic.clone());
+        omissions.sort_by_cached_key(order);
+        omissions.dedup_by(|a, b| is_same(a, b));
+        let (faults, notes): (Vec<_>, Vec<_>) = omissions.into_iter().partition(|it| it.impact() >= Impact::Retry);
+        let before = std::mem::take(&mut self.report);
+        let interval_ms = before.last_round.map_or(0, |at| elapsed_ms(at, self.started));
+        let [faults, notes] = [faults, notes].map(|list| {
+            Bounded::first(LISTED_MAX, list).map(|omission| {
+                let earlier = before.listed().find(|earlier| is_same(earlier, &omission));
+                let lasted_ms = earlier.and_then(|earlier| earlier.duration_ms).map_or(0, |ms| ms + interval_ms);
+                Omission { duration_ms: omission.duration_ms.or(Some(lasted_ms)), ..omission }
+            })
+        });
+        self.report = Report { last_round: Some(self.started), last_success: before.last_success, faults, notes };
+        self.log_changes(&before);
+    }
+
+    /// An omission is logged once it has lasted for two rounds, because elections cause brief ones.
+    fn log_changes(&mut self, before: &Report) {
         let (mirror, task) = (&*self.scope.mirror.name, R::TASK);
-        let contains = |faults: &[SyncFault], fault| faults.iter().any(|other| is_same(other, fault));
-        let lasting = faults.iter().filter(|fault| contains(&self.report.faults.items, fault));
-        let lasting = lasting.cloned().collect::<Vec<_>>();
-        for SyncFault { resource, fault } in lasting.iter().filter(|fault| !contains(&self.logged, fault)) {
-            tracing::warn!(target: STATE, mirror, ?task, resource, reason = fault.detail, "a mirror task is failing");
+        let lasting = self.report.listed().filter(|it| it.impact() != Impact::Delay);
+        let lasting =
+            lasting.filter(|it| before.listed().any(|earlier| is_same(earlier, it))).cloned().collect::<Vec<_>>();
+        for new in lasting.iter().filter(|it| !self.logged.iter().any(|logged| is_same(logged, it))) {
+            let (resource, reason) = (&new.resource, &new.fault.detail);
+            match new.impact() {
+                Impact::Note => {
+                    tracing::info!(target: STATE, mirror, ?task, resource, reason, "a mirror omits something")
+                }
+                _ => tracing::warn!(target: STATE, mirror, ?task, resource, reason, "a mirror task is failing"),
+            }
         }
-        for SyncFault { resource, .. } in self.logged.iter().filter(|fault| !contains(faults, fault)) {
+        let ended = self.logged.iter().filter(|it| it.impact() != Impact::Note);
+        for Omission { resource, .. } in ended.filter(|it| !self.report.listed().any(|now| is_same(now, it))) {
             tracing::info!(target: STATE, mirror, ?task, resource, "a mirror task's fault has ended");
         }
         self.logged = lasting;
     }
 }
 
-fn is_same(a: &SyncFault, b: &SyncFault) -> bool {
-    a.resource == b.resource && a.fault.kind == b.fault.kind
+fn is_same(a: &Omission, b: &Omission) -> bool {
+    (&a.resource, &a.topic, a.fault.kind) == (&b.resource, &b.topic, b.fault.kind)
 }

@@ -1,5 +1,5 @@
-//! A round that lists the source's topics, reads their configs, and asks the controller for what [`plan`] finds
-//! missing. The first one records the source's cluster ID instead.
+//! A round that records the leaders' findings, lists the source's topics, reads their configs, and asks the controller
+//! for what [`plan`] finds missing. The first one records the source's cluster ID instead.
 
 use std::{
     collections::VecDeque,
@@ -9,7 +9,7 @@ use std::{
 use metadata::{
     config::ResourceType,
     image::Configs,
-    mirror::{Phase, TopicMirror, TopicState, config_name, keys},
+    mirror::{Expression, Phase, TopicMirror, TopicState, config_name, keys},
 };
 use protocol::{
     ErrorCode,
@@ -20,23 +20,30 @@ use protocol::{
         metadata::{MetadataRequest, MetadataResponse},
     },
     sorted::SortedMap,
-    status::{MirrorFault, MirrorFaultKind, SyncFault, SyncTask},
+    status::{MirrorFault, MirrorFaultKind, SyncTask},
 };
 use server_common::{
     RawResponse,
     logging::{STATE, join_bounded, truncate},
 };
 
-use self::plan::{Local, SourceTopic};
+use self::{
+    absent::Probes,
+    findings::Recorder,
+    plan::{Destination, Local, SourceTopic},
+};
 use super::{
-    METADATA_VERSION, MirrorContext,
-    controller::{BATCH_MAX, ControllerCall, Write, set_configs},
-    fault, fault_of,
+    MirrorContext,
+    controller::{BATCH_MAX, ControllerCall, Write, set_configs, set_state},
+    fault, omission_in,
+    requests::request_metadata,
     rounds::{Round, Scope},
 };
 use crate::source_client::{self, SourceRequest, Target};
 
+mod absent;
 mod configs;
+mod findings;
 mod plan;
 
 /// A request adds no more partitions than this, unless one topic needs them.
@@ -44,15 +51,19 @@ const PARTITIONS_MAX: i32 = 2_000;
 
 const TIMEOUT_MS: i32 = 30_000;
 
+type SourceTopics = SortedMap<String, SourceTopic>;
+
 #[derive(Default)]
 pub(super) enum TopicsRound {
     #[default]
     Start,
+    Recording(Recorder),
     Listing(SourceRequest),
     Describing {
-        topics: SortedMap<String, SourceTopic>,
+        topics: SourceTopics,
         undescribed: Vec<String>,
         request: Option<SourceRequest>,
+        probes: Box<Probes>,
     },
     Writing(VecDeque<ControllerCall>),
 }
@@ -63,19 +74,22 @@ impl Round for TopicsRound {
     fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         loop {
             *self = match self {
-                Self::Start => {
-                    let following = [TopicState::LogAlignment, TopicState::Mirroring];
-                    if scope.mirror.phase != Phase::Active && !cx.has_topics_in(&scope.mirror, &following) {
+                Self::Start => Self::Recording(Recorder::new(cx, scope)),
+                Self::Recording(recorder) => {
+                    ready!(recorder.poll(cx, scope));
+                    let members = cx.members(&scope.mirror);
+                    let follows = members.values().any(|member| member.state <= TopicState::Mirroring);
+                    if scope.mirror.phase != Phase::Active && !follows {
                         return scope.idle();
                     }
-                    let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
-                    Self::Listing(cx.send(&mut scope.client, Target::Any, request, METADATA_VERSION))
+                    Self::Listing(request_metadata(cx, &mut scope.client, Target::Any, None))
                 }
                 Self::Listing(request) => {
                     let response = ready!(cx.receive(&mut scope.client, request))?;
                     Self::listed(cx, scope, &source_client::decode::<MetadataRequest<'_>>(&response)?)?
                 }
-                Self::Describing { topics, undescribed, request } => {
+                Self::Describing { topics, undescribed, request, probes } => {
+                    ready!(probes.poll(cx, scope))?;
                     while request.is_some() || !undescribed.is_empty() {
                         let sent = request.get_or_insert_with(|| {
                             let batch = undescribed.split_off(undescribed.len().saturating_sub(BATCH_MAX));
@@ -84,7 +98,8 @@ impl Round for TopicsRound {
                         read_configs(&ready!(cx.receive(&mut scope.client, sent))?, topics)?;
                         *request = None;
                     }
-                    Self::Writing(calls(cx, scope, topics))
+                    probes.report(scope);
+                    Self::Writing(calls(cx, scope, topics, probes))
                 }
                 Self::Writing(calls) => return write(cx, scope, calls),
             };
@@ -104,9 +119,10 @@ impl TopicsRound {
             // The changed config starts the next round.
             return Ok(Self::Writing(ControllerCall::alter_configs(&change).collect()));
         }
-        let (mut topics, mut undescribed) = (SortedMap::new(), Vec::new());
-        for topic in &metadata.topics {
+        let (mut topics, mut names) = (SortedMap::new(), Vec::new());
+        for topic in metadata.topics.iter().filter(|topic| !topic.is_internal) {
             let Some(name) = topic.name.as_ref().map(|name| name.to_text()) else { continue };
+            names.push(name.clone());
             if !mirror.includes_topic(&name) && cx.member(mirror, &name).is_none() {
                 continue;
             }
@@ -117,14 +133,14 @@ impl TopicsRound {
                 }
                 _ => Err(source_client::rejected("Metadata", topic.error_code)),
             };
+            // A reassignment adds replicas to some partitions.
+            let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(0);
             let configs = Err(fault(MirrorFaultKind::Unreachable, "the source did not describe the topic's configs"));
             let id = Some(topic.topic_id).filter(|id| !id.is_zero());
-            if plan::needs_configs(mirror, local(cx, &name).as_ref()) {
-                undescribed.push(name.to_string());
-            }
-            topics.insert(name.into_owned(), SourceTopic { id, partitions, configs });
+            topics.insert(name.into_owned(), SourceTopic { id, partitions, replicas, configs });
         }
-        Ok(Self::Describing { topics, undescribed, request: None })
+        let (undescribed, probes) = (topics.keys().cloned().collect(), Probes::send(cx, scope, &names, &topics));
+        Ok(Self::Describing { topics, undescribed, request: None, probes: Box::new(probes) })
     }
 }
 
@@ -133,6 +149,7 @@ fn local<'a>(cx: &MirrorContext<'a>, name: &str) -> Option<Local<'a>> {
     Some(Local {
         id: topic.id,
         partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        replicas: topic.partitions.values().map(|partition| partition.replicas.len()).min().unwrap_or(0),
         member: TopicMirror::of_topic(cx.image, name),
         configs: cx.image.configs.topic(name).map(|configs| &**configs),
     })
@@ -147,7 +164,7 @@ fn describe(topics: Vec<String>) -> DescribeConfigsRequest<'static> {
     DescribeConfigsRequest { resources: topics.into_iter().map(resource).collect(), ..Default::default() }
 }
 
-fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTopic>) -> Result<(), MirrorFault> {
+fn read_configs(response: &RawResponse, topics: &mut SourceTopics) -> Result<(), MirrorFault> {
     for result in source_client::decode::<DescribeConfigsRequest<'_>>(response)?.results {
         let Some(topic) = topics.get_mut(&*result.resource_name.to_text()) else { continue };
         let values = result.configs.iter().filter_map(|config| {
@@ -162,24 +179,38 @@ fn read_configs(response: &RawResponse, topics: &mut SortedMap<String, SourceTop
     Ok(())
 }
 
+/// The mirror with which the source copies this topic from this cluster.
+fn copy_of_ours(cx: &MirrorContext<'_>, name: &str, source: &SourceTopic) -> Option<String> {
+    let (member, id) = source.member().zip(cx.image.topics.id(name))?;
+    (member.is_read_only() && member.source_topic_id == Some(id)).then_some(member.name)
+}
+
+fn destination(cx: &MirrorContext<'_>, topics: &SourceTopics) -> Destination {
+    let layers = cx.metadata_cache.config_layers(cx.image);
+    Destination {
+        has_store: cx.has_remote_storage,
+        max_replicas: (!layers.is_set("default.replication.factor")).then(|| cx.image.cluster.brokers.len()),
+        min_isr: layers.int("min.insync.replicas"),
+        mirrored_by: topics.iter().filter_map(|(name, source)| copy_of_ours(cx, name, source)).collect(),
+    }
+}
+
 fn calls(
     cx: &MirrorContext<'_>,
     scope: &mut Scope,
-    topics: &SortedMap<String, SourceTopic>,
+    topics: &SourceTopics,
+    probes: &Probes,
 ) -> VecDeque<ControllerCall> {
     let (mut created, mut grown, mut altered) = (Vec::new(), Vec::new(), Vec::new());
-    let mut aligning = cx.require_aligned(&scope.mirror).err();
-    let may_create = aligning.is_none();
+    let destination = destination(cx, topics);
     for (name, source) in topics {
         let local = local(cx, name);
-        let plan = plan::plan(&scope.mirror, source, local.as_ref(), cx.has_remote_storage);
-        scope.faults.extend(plan.fault.map(|fault| fault_of(name, fault)));
+        let plan = plan::plan(&scope.mirror, name, source, local.as_ref(), &destination);
+        scope.omissions.extend(plan.fault.map(|fault| omission_in(name, name, fault)));
         if let Some(local) = local {
             let topic = |count| CreatePartitionsTopic { name: name.clone().into(), count, assignments: None };
             grown.extend(plan.partitions.map(|count| (count - local.partitions, topic(count))));
             altered.extend((!plan.configs.is_empty()).then(|| set_configs(ResourceType::Topic, name, plan.configs)));
-        } else if plan.partitions.is_some() && !may_create {
-            scope.faults.extend(aligning.take().map(|fault| SyncFault { resource: None, fault }));
         } else if let Some(count) = plan.partitions {
             let configs = plan.configs.into_iter();
             let configs =
@@ -187,11 +218,27 @@ fn calls(
             let topic = CreatableTopic {
                 name: name.clone().into(),
                 num_partitions: count,
-                replication_factor: -1,
+                replication_factor: plan.replication_factor.unwrap_or(-1),
                 assignments: Vec::new(),
                 configs: configs.collect(),
             };
             created.push((count, topic));
+        }
+    }
+    let members = cx.members(&scope.mirror);
+    // During a switchover, the source's own mirror may be about to create a topic that has only just joined. That is
+    // over once the topics that were selected along with it flow only this way.
+    let is_reversed = |expression: &Expression| {
+        let mut copies = topics.iter().filter(|(name, source)| copy_of_ours(cx, name, source).is_some());
+        let mut mirroring = members.iter().filter(|(_, member)| member.state == TopicState::Mirroring);
+        !copies.any(|(name, _)| expression.matches(name)) && mirroring.any(|(name, _)| expression.matches(name))
+    };
+    for (name, member) in members.iter().filter(|(name, _)| probes.is_absent(name)) {
+        scope.omissions.push(findings::orphan(name));
+        let mut selecting = scope.mirror.topics_include.iter().filter(|expression| expression.matches(name));
+        if member.state != TopicState::LogAlignment || selecting.any(is_reversed) {
+            protocol::mark!("mirror.keeps-orphan");
+            altered.push(set_state(name, &TopicMirror { is_orphan: true, ..member.next(member.state) }));
         }
     }
     let (timeout_ms, validate_only) = (TIMEOUT_MS, false);
@@ -230,7 +277,9 @@ fn write(
             let rejection = results.iter().find_map(|written| written.fault());
             return Poll::Ready(rejection.map_or_else(|| super::require_cluster_id(&scope.mirror), Err));
         }
-        scope.faults.extend(results.iter().filter_map(|it| Some(fault_of(&it.resource, it.fault()?))));
+        scope
+            .omissions
+            .extend(results.iter().filter_map(|it| Some(omission_in(&it.resource, &it.resource, it.fault()?))));
         let done = results.into_iter().filter(|it| it.error.is_none()).map(|it| it.resource).collect::<Vec<_>>();
         if !done.is_empty() {
             let (mirror, topics) = (&*scope.mirror.name, join_bounded(done.into_iter()));

@@ -1,5 +1,7 @@
 //! Moves a topic from `LOG_ALIGNMENT` to `MIRRORING`, or from `STOPPING` to `STOPPED`, once all of its partitions have
 //! settled. This never needs the source.
+//!
+//! A stop does not wait for an offline partition before it makes the others writable.
 
 use std::{
     collections::VecDeque,
@@ -7,19 +9,23 @@ use std::{
 };
 
 use metadata::{
-    config::ResourceType,
-    mirror::{TOPIC_CONFIG, TopicMirror, TopicState},
+    gate::MilenaVersion,
+    mirror::{TopicMirror, TopicState},
 };
 use protocol::{
-    messages::incremental_alter_configs::AlterConfigsResource, sorted::SortedMap, status::SyncFault, types::Monotonic,
+    messages::incremental_alter_configs::AlterConfigsResource,
+    sorted::{SortedMap, SortedSet},
+    status::Omission,
+    types::Monotonic,
 };
 use server_common::logging::STATE;
 
 use super::{
     MirrorContext,
-    controller::{ControllerCall, set_configs},
-    elapsed_ms, fault_of,
+    controller::{ControllerCall, set_state},
+    elapsed_ms,
     leaders::LeaderPoll,
+    omission_in,
 };
 
 /// The pause between polls grows with the time since the last change, because a diverged topic may wait for days.
@@ -28,6 +34,11 @@ const PAUSE_MAX_MS: u64 = 1_000;
 
 /// A rejection usually means that the topic has just changed. It is a fault once nothing has changed for this long.
 const STUCK_MS: u64 = 5_000;
+
+/// How long the partitions of a stopping topic wait for each other.
+const STRAGGLER_MS: u64 = 2_000;
+/// Keeps the config within its size limit.
+const UNFINISHED_MAX: usize = 500;
 
 #[derive(Default)]
 pub(super) struct Transitions {
@@ -39,7 +50,7 @@ pub(super) struct Transitions {
     leaders: Option<LeaderPoll>,
     calls: VecDeque<ControllerCall>,
     /// By mirror.
-    rejected: Vec<(String, SyncFault)>,
+    rejected: Vec<(String, Omission)>,
 }
 
 impl Transitions {
@@ -56,7 +67,7 @@ impl Transitions {
             cx.mirrors.stuck_transitions.lock().clear();
         }
         let unchanged_ms = elapsed_ms(*self.changed_at.get_or_insert(now), now);
-        if self.poll(cx).is_pending() {
+        if self.poll(cx, unchanged_ms >= STRAGGLER_MS).is_pending() {
             return;
         }
         self.due = now.plus_ms((unchanged_ms / 10).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS));
@@ -64,7 +75,7 @@ impl Transitions {
         let rejected = std::mem::take(&mut self.rejected);
         if unchanged_ms >= STUCK_MS {
             let mut stuck = cx.mirrors.stuck_transitions.lock();
-            if let Some((mirror, SyncFault { resource, fault })) = rejected.first().filter(|_| stuck.is_empty()) {
+            if let Some((mirror, Omission { resource, fault, .. })) = rejected.first().filter(|_| stuck.is_empty()) {
                 let reason = &fault.detail;
                 tracing::warn!(target: STATE, mirror, topic = resource, reason, "cannot change a mirror topic's state");
             }
@@ -73,7 +84,7 @@ impl Transitions {
     }
 
     /// Ready when an attempt has ended.
-    fn poll(&mut self, cx: &MirrorContext<'_>) -> Poll<()> {
+    fn poll(&mut self, cx: &MirrorContext<'_>, is_late: bool) -> Poll<()> {
         if self.calls.is_empty() {
             if self.leaders.is_none() && (self.topics.is_empty() || cx.sleep_until(self.due).is_pending()) {
                 return Poll::Pending;
@@ -81,7 +92,8 @@ impl Transitions {
             let topics = self.topics.iter().map(String::as_str);
             let leaders = self.leaders.get_or_insert_with(|| LeaderPoll::send(cx, topics));
             ready!(leaders.poll(cx));
-            let changes = self.topics.iter().filter_map(|topic| transition(cx, leaders, topic)).collect::<Vec<_>>();
+            let changes =
+                self.topics.iter().filter_map(|topic| transition(cx, leaders, topic, is_late)).collect::<Vec<_>>();
             self.calls = ControllerCall::alter_configs(&changes).collect();
             self.leaders = None;
         }
@@ -89,7 +101,9 @@ impl Transitions {
             // Without a response, the next attempt finds out what happened.
             for written in ready!(call.poll(cx)).unwrap_or_default() {
                 let rejection = TopicMirror::of_topic(cx.image, &written.resource).zip(written.fault());
-                self.rejected.extend(rejection.map(|(member, it)| (member.name, fault_of(&written.resource, it))));
+                self.rejected.extend(
+                    rejection.map(|(member, it)| (member.name, omission_in(&written.resource, &written.resource, it))),
+                );
             }
             self.calls.pop_front();
         }
@@ -105,13 +119,27 @@ fn successor(state: TopicState) -> Option<TopicState> {
     }
 }
 
-fn transition(cx: &MirrorContext<'_>, leaders: &LeaderPoll, name: &str) -> Option<AlterConfigsResource<'static>> {
+fn transition(
+    cx: &MirrorContext<'_>,
+    leaders: &LeaderPoll,
+    name: &str,
+    is_late: bool,
+) -> Option<AlterConfigsResource<'static>> {
     let (topic, member) = (cx.image.topics.by_name(name)?, TopicMirror::of_topic(cx.image, name)?);
     let mut next = member.next(successor(member.state)?);
-    if member.state == TopicState::LogAlignment {
-        next.aligned_at = Some(cx.now.wall);
+    let is_settled = |partition: i32| {
+        member.state_of(partition) == TopicState::Stopped
+            || leaders.status(topic, partition, &member).is_some_and(|status| status.is_settled)
+    };
+    let unsettled = topic.partitions.keys().copied().filter(|it| !is_settled(*it)).collect::<SortedSet<_>>();
+    if unsettled.is_empty() {
+        next.aligned_at = if member.state == TopicState::LogAlignment { Some(cx.now.wall) } else { next.aligned_at };
+        return Some(set_state(name, &next));
     }
-    let is_settled = |partition: &i32| leaders.status(topic, *partition, &member).is_some_and(|it| it.is_settled);
-    let change = || set_configs(ResourceType::Topic, name, [(TOPIC_CONFIG.to_owned(), next.to_string())]);
-    topic.partitions.keys().all(is_settled).then(change)
+    let has_progress = unsettled.len() < member.unfinished.as_ref().map_or(topic.partitions.len(), SortedSet::len);
+    // An earlier release would reset the producers of a finished partition again.
+    let is_supported =
+        unsettled.len() <= UNFINISHED_MAX && MilenaVersion::of_brokers(cx.image) >= MilenaVersion::LATEST;
+    let partial = TopicMirror { unfinished: Some(unsettled), ..member.next(member.state) };
+    (member.state == TopicState::Stopping && is_late && has_progress && is_supported).then(|| set_state(name, &partial))
 }

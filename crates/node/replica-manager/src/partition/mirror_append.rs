@@ -9,18 +9,30 @@ use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     ErrorCode,
     status::{MirrorFault, MirrorFaultKind},
-    types::{LeaderEpoch, Monotonic, Now, Offset},
+    types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::mirror::{Append, Local};
 use server_common::LockTimeout;
 
-use super::{FetchIsolation, MirrorReadiness, OpenPartition, Partition, PartitionEffects, ReadRequest, Role};
+use super::{
+    FetchIsolation, MirrorReadiness, OpenPartition, Partition, PartitionEffects, ReadError, ReadRequest, Role,
+};
 
 /// The state and the leader epoch in which this node leads a mirror partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorTerm {
     pub mirror: Arc<TopicMirror>,
     pub epoch: LeaderEpoch,
+}
+
+/// What the leader of a mirror partition has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorPosition {
+    pub readiness: MirrorReadiness,
+    pub high_watermark: Offset,
+    /// From the log start offset to the last stable offset.
+    pub stable_offsets: OffsetRange,
+    pub has_holes: bool,
 }
 
 /// Why a partition takes no records from its source at the moment.
@@ -77,6 +89,7 @@ impl OpenPartition {
             high_watermark: self.role.high_watermark(),
             first_open: log.producers().open_transactions().next().map(|(start, _)| start),
             tombstone_retention: config.compact.then(|| millis(config.delete_retention_ms)),
+            tombstone_horizon: Timestamp(now.wall.0.saturating_sub(config.delete_retention_ms)),
             idle: millis(log.last_append_time().map_or(0, |at| now.wall.0.saturating_sub(at.0))),
         }
     }
@@ -98,10 +111,12 @@ impl Partition {
         self.with_assigned_state(|term| term.is_leader.then_some(MirrorTerm { mirror, epoch: term.epoch }))
     }
 
-    /// The readiness with the high watermark. `None` also while the partition is stalled.
-    pub fn mirror_position(&self) -> Option<(MirrorReadiness, Offset)> {
-        let inner = self.is_open().then(|| self.try_lock_log(LockTimeout::Long))??;
-        Some((inner.mirror_readiness()?, inner.role.high_watermark()))
+    /// `None` unless this node leads the partition of a mirror topic, and also while the partition is stalled.
+    pub fn mirror_position(&self) -> Option<MirrorPosition> {
+        let mut inner = self.is_open().then(|| self.try_lock_log(LockTimeout::Long))??;
+        let (readiness, high_watermark) = (inner.mirror_readiness()?, inner.role.high_watermark());
+        let stable_offsets = inner.log.start()..inner.log.last_stable_offset(high_watermark);
+        Some(MirrorPosition { readiness, high_watermark, stable_offsets, has_holes: !inner.log.damage().is_empty() })
     }
 
     /// The log to compare with the source's.
@@ -124,10 +139,10 @@ impl Partition {
         Ok(local)
     }
 
-    /// The batch that contains `offset`, or the next one, committed or not.
+    /// The batch that contains `offset`, or the next intact one, committed or not.
     pub fn batch_from(&self, offset: Offset, now: Monotonic) -> Result<Option<Vec<u8>>, NotReady> {
         let failed = |error: &dyn std::fmt::Display| NotReady::Log(format!("cannot read offset {offset}: {error}"));
-        let request = ReadRequest {
+        let mut request = ReadRequest {
             offset,
             max_bytes: 1,
             min_one_batch: true,
@@ -135,7 +150,15 @@ impl Partition {
             lock_timeout: Some(LockTimeout::Long),
             ..ReadRequest::default()
         };
-        let read = self.read(&request).map_err(|error| failed(&error))?;
+        let read = loop {
+            match self.read(&request) {
+                // The repair may need the source, which is only trusted once the comparison has passed.
+                Err(ReadError::Log(storage::ReadError::Damaged(hole))) if hole.offsets.end > request.offset => {
+                    request.offset = hole.offsets.end;
+                }
+                read => break read.map_err(|error| failed(&error))?,
+            }
+        };
         if let Some(range) = read.range {
             return range.read().map(Some).map_err(|error| failed(&error));
         }

@@ -40,6 +40,8 @@ pub struct MirrorReadiness {
 #[derive(Debug)]
 pub(super) struct Mirroring {
     mirror: Arc<TopicMirror>,
+    /// Of this partition.
+    state: TopicState,
     /// The epoch in which this replica leads. The other fields are `None` on a follower.
     epoch: Option<LeaderEpoch>,
     /// Where the leader has yet to truncate its log.
@@ -62,10 +64,11 @@ impl OpenPartition {
         let old = self.mirroring.take();
         let Some(mirror) = &config.topic.mirror else { return };
         let epoch = self.state.is_leader.then_some(self.state.epoch);
-        let mut new = Mirroring { mirror: Arc::clone(mirror), epoch, cut: None, reset_end: None };
+        let state = mirror.state_of(self.log.partition().partition);
+        let mut new = Mirroring { mirror: Arc::clone(mirror), state, epoch, cut: None, reset_end: None };
         if epoch.is_some() {
             let old = old.filter(|old| old.epoch.is_some());
-            let in_same_state = old.as_ref().filter(|old| old.mirror.state == mirror.state);
+            let in_same_state = old.as_ref().filter(|old| old.state == state);
             let truncation = self.truncation_in(mirror);
             new.cut = match &old {
                 Some(old) if old.epoch == epoch && self.truncation_in(&old.mirror) == truncation => old.cut,
@@ -121,7 +124,7 @@ impl OpenPartition {
 
     fn must_stop(&self) -> bool {
         self.mirroring.as_ref().is_some_and(|it| {
-            it.mirror.state == TopicState::Stopping
+            it.state == TopicState::Stopping
                 && (it.reset_end != Some(self.log.end()) || self.log.must_roll_after_reset())
         })
     }
@@ -131,9 +134,9 @@ impl OpenPartition {
         (self.must_truncate() || self.must_stop()) && self.state.is_leader && self.log.is_usable()
     }
 
-    /// The topic's mirror, unless that has stopped.
+    /// The topic's mirror, unless that has stopped for this partition.
     pub(super) fn read_only_mirror(&self) -> Option<&Arc<TopicMirror>> {
-        self.mirroring.as_ref().map(|it| &it.mirror).filter(|mirror| mirror.is_read_only())
+        self.mirroring.as_ref().filter(|it| it.state != TopicState::Stopped).map(|it| &it.mirror)
     }
 
     /// Checks that no mirror keeps producers from writing. Followers send producers to the leader, which may know more.
@@ -170,7 +173,7 @@ impl OpenPartition {
             let is_awaited = followers.any(|(_, state)| matches!(state, FetchState::NotStarted { .. }));
             self.state.epoch < truncation.leader_epoch || self.must_truncate() || is_awaited && end <= truncation.offset
         });
-        let is_reset_committed = match mirroring.mirror.state {
+        let is_reset_committed = match mirroring.state {
             TopicState::Stopping => !self.must_stop() && high_watermark.min(self.log.durable()) == end,
             state => state == TopicState::Stopped,
         };

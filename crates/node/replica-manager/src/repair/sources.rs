@@ -1,17 +1,20 @@
-//! Requests records for a repair from another replica or the remote store.
+//! Requests records for a repair from another replica, the remote store or the source of a mirror.
 
-use std::task::Poll;
+use std::{sync::Arc, task::Poll};
 
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
-    types::{BrokerId, LeaderEpoch, Monotonic, Offset},
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange},
 };
-use replication::repair::{Compaction, Epochs, Response, Source};
+use replication::{
+    mirror::for_repair,
+    repair::{Compaction, Epochs, Response, Source},
+};
 use server_common::{Destination, PendingResponse, Purpose};
 use storage::epochs::EpochCheck;
 
-use super::Context;
+use super::{Context, MirrorRead};
 use crate::{ReplicaManager, partition::Partition, remote_log::RepairRead};
 
 /// The size of one response, unless its first batch is larger.
@@ -19,6 +22,7 @@ const FETCH_BYTES: u32 = 1 << 20;
 
 pub(super) const REPLICA_TIMEOUT_MS: u64 = 5_000;
 const STORE_TIMEOUT_MS: u64 = 60_000;
+const MIRROR_TIMEOUT_MS: u64 = 10_000;
 const STORE_POLL_MS: u64 = 5;
 
 /// Where the records of a partition may be.
@@ -41,7 +45,10 @@ impl Sources {
         ids.sort_by_key(|id| (!state.isr.contains(id), state.leader == Some(*id)));
         let others = ids.into_iter().map(|id| Source::Replica { id, is_in_sync: state.isr.contains(&id) });
         let store = partition.config().remote.is_some().then_some(Source::RemoteStore);
-        Some(Self { reachable: others.chain(store).collect(), fenced })
+        // Only the leader is connected to a mirror's source. Its followers then repair from it.
+        let is_mirroring =
+            partition.mirror_term().is_some_and(|term| term.mirror.is_copying() && !term.mirror.is_orphan);
+        Some(Self { reachable: others.chain(store).chain(is_mirroring.then_some(Source::Mirror)).collect(), fenced })
     }
 }
 
@@ -62,6 +69,7 @@ impl Epochs for LogEpochs<'_> {
 pub(super) enum Request {
     Replica(BrokerId, PendingResponse, Asked),
     Store { offset: Offset, deadline: Monotonic },
+    Mirror { offset: Offset, deadline: Monotonic },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,15 +96,22 @@ pub(super) enum Polled<T> {
 impl Request {
     pub(super) fn send(
         cx: &Context<'_>,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         source: Source,
         offset: Offset,
         last_missing: Offset,
     ) -> Self {
-        let Source::Replica { id, .. } = source else {
-            return Self::Store { offset, deadline: cx.now.mono.plus_ms(STORE_TIMEOUT_MS) };
-        };
-        Self::fetch(cx, partition, id, offset, Asked::Records { offset, last_missing })
+        match source {
+            Source::Replica { id, .. } => {
+                Self::fetch(cx, partition, id, offset, Asked::Records { offset, last_missing })
+            }
+            Source::RemoteStore => Self::Store { offset, deadline: cx.now.mono.plus_ms(STORE_TIMEOUT_MS) },
+            Source::Mirror => {
+                cx.replicas.repairs.mirror_reads.request(partition, offset, cx.waker.clone());
+                cx.replicas.listener.on_changed(partition);
+                Self::Mirror { offset, deadline: cx.now.mono.plus_ms(MIRROR_TIMEOUT_MS) }
+            }
+        }
     }
 
     fn fetch(cx: &Context<'_>, partition: &Partition, id: BrokerId, offset: Offset, asked: Asked) -> Self {
@@ -122,11 +137,12 @@ impl Request {
         Self::Replica(id, cx.outbox.send(destination, request, cx.now.mono.plus_ms(REPLICA_TIMEOUT_MS)), asked)
     }
 
-    /// Passes the response to `take` once it has arrived.
+    /// Passes the response to `take` once it has arrived. The request is for `hole`, in a log with `epochs`.
     pub(super) fn poll<T>(
         &mut self,
         cx: &Context<'_>,
         partition: &Partition,
+        (hole, epochs): (&OffsetRange, &EpochCheck),
         take: impl FnOnce(Response<'_>) -> T,
     ) -> Polled<T> {
         match self {
@@ -171,6 +187,20 @@ impl Request {
                     RepairRead::Records(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
                     RepairRead::Lacks { until } => take(Response::Lacks { until }),
                     RepairRead::Pending | RepairRead::Unavailable => take(Response::Unavailable),
+                })
+            }
+            Self::Mirror { offset, deadline } => {
+                let Some(read) = cx.replicas.repairs.mirror_reads.take(partition, cx.now.mono >= *deadline) else {
+                    return Polled::Pending(*deadline);
+                };
+                let epoch_at = |base: Offset| epochs.recorded(base.max(*offset)).unwrap_or(LeaderEpoch::NONE);
+                Polled::Ready(match read {
+                    MirrorRead::Records(records) => match for_repair(&records, *offset, hole, epoch_at) {
+                        Ok(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
+                        Err(_) => take(Response::Unavailable),
+                    },
+                    MirrorRead::Deleted => take(Response::Lacks { until: hole.end }),
+                    MirrorRead::Unavailable => take(Response::Unavailable),
                 })
             }
         }

@@ -79,6 +79,7 @@ struct Round {
     /// The sources that may have the missing offsets.
     brokers: SortedSet<BrokerId>,
     remote_store: bool,
+    mirror: bool,
     needs_space: bool,
     /// Whether deleted files could not be restored. A sync would take the log directory offline.
     lacks_files: bool,
@@ -312,8 +313,9 @@ impl Task {
             return Ok(true);
         }
         let last_missing = search.last_missing().unwrap_or(offset);
+        let (hole, epochs) = (search.requested_hole(), repair.epochs().clone());
         let mut take = |response: Response<'_>| {
-            let pieces = search.take(response, &LogEpochs(repair.epochs()));
+            let pieces = search.take(response, &LogEpochs(&epochs));
             let (Response::Batches { bytes, .. } | Response::Outdated { bytes }) = response else { return Ok(()) };
             pieces.into_iter().try_for_each(|piece| {
                 repair.add(piece.offsets, &bytes[piece.bytes], (piece.source.cleaned, piece.source.purged))
@@ -324,7 +326,7 @@ impl Task {
             _ => {
                 let request =
                     request.get_or_insert_with(|| Request::send(cx, &self.partition, source, offset, last_missing));
-                request.poll(cx, &self.partition, &mut take)
+                request.poll(cx, &self.partition, (&hole, &epochs), &mut take)
             }
         };
         let taken = match polled {
@@ -437,6 +439,7 @@ impl Task {
             match source {
                 Source::Replica { id, .. } => _ = round.brokers.insert(*id),
                 Source::RemoteStore => round.remote_store = true,
+                Source::Mirror => round.mirror = true,
             }
         }
         if replacing.is_none() && repair.has_unverified() && !missing.is_empty() {
@@ -560,10 +563,11 @@ impl Task {
             () if round.is_incomplete || missing.is_empty() || !damage.iter().all(is_searched) => {
                 RepairState::Repairing
             }
-            () if round.brokers.is_empty() && !round.remote_store => RepairState::Lost,
-            () => {
+            () if !round.brokers.is_empty() || round.remote_store => {
                 RepairState::Waiting { brokers: round.brokers.into_iter().collect(), remote_store: round.remote_store }
             }
+            () if round.mirror => RepairState::AwaitsMirror,
+            () => RepairState::Lost,
         };
         let is_lost = state == RepairState::Lost && !damage.is_empty();
         // A rejected discard must not take effect later, when nobody expects it.
@@ -619,6 +623,9 @@ fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]
                 target: LOG_TARGET, ?partition, offsets, brokers, remote_store,
                 "a repair is waiting for other copies"
             );
+        }
+        RepairState::AwaitsMirror => {
+            tracing::warn!(target: LOG_TARGET, ?partition, offsets, "a repair is waiting for the source of a mirror");
         }
         RepairState::NeedsSpace => {
             protocol::mark!("repair.waits-for-space");

@@ -22,6 +22,6 @@ impl ReservedNames {
             (*compiled_from, *mirrors) = (Arc::clone(defaults), MirrorConfig::all(image));
             mirrors.retain(|mirror| mirror.phase != Phase::Stopped);
         }
-        mirrors.iter().find(|mirror| mirror.includes_topic(topic)).map(|mirror| Arc::clone(&mirror.name))
+        mirrors.iter().find(|mirror| mirror.owns(topic)).map(|mirror| Arc::clone(&mirror.name))
     }
 }

@@ -1,17 +1,18 @@
 //! Committed offsets that a mirror copies from its source cluster.
 //!
 //! A copy never exceeds what the source's group has committed, nor what this cluster has of the partition, so no group
-//! skips a record. Groups with members here are left alone. Otherwise:
+//! skips a record. It only advances to a [safe](MirroredOffset::safe) offset. The topics that a group's members here
+//! subscribe to are left alone. Otherwise:
 //!
 //! | stored offset | replaced |
 //! |---|---|
 //! | none | always |
-//! | an earlier copy | if it differs, or is halfway to expiration |
-//! | committed by a client here | if the source's offset has advanced beyond it, or has gone back |
+//! | an earlier copy | if it is out of range, or is halfway to expiration; deleted with the source's |
+//! | committed by a client here | if the source's offset has since advanced beyond it, or has gone back below it |
 //! | the same, but before the topic joined the mirror | always |
 //!
 //! The log records which offsets are copies, so they follow the source across a failover. The source's previous offset
-//! is soft state: without it, a client's commit only moves forward.
+//! is soft state: without it, a client's commit stays until the source's offset changes again.
 
 use std::sync::Arc;
 
@@ -22,18 +23,22 @@ use protocol::{
 };
 
 use super::{
-    Change, Found, GroupCoordinator, Outcome, offsets::CommittedOffset, records, request::Response, state::LaterGroup,
-    too_long,
+    Change, ClusterMetadata, Found, GroupCoordinator, Outcome, offsets::CommittedOffset, records, request::Response,
+    state::LaterGroup, too_long,
 };
-use crate::runtime::Token;
+use crate::runtime::{Record, Token};
 
-/// An offset that a group has committed at the source.
+/// A group's offset at the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirroredOffset {
     pub group: Arc<str>,
     pub topic: Arc<str>,
     pub partition: i32,
-    pub offset: Offset,
+    /// `None` if the source has confirmed that it has none.
+    pub offset: Option<Offset>,
+    /// This cluster has everything that the group's application had written when it was at this offset.
+    pub safe: Offset,
+    /// What was committed with `safe`.
     pub metadata: Box<str>,
     /// The topic's ID here.
     pub topic_id: Uuid,
@@ -41,8 +46,25 @@ pub struct MirroredOffset {
     pub high_watermark: Offset,
     /// The revision of the topic's mirror state in which the leader reported that high watermark.
     pub revision: u64,
+    /// The leader epoch of the partition's last truncation, which may have lowered the group's offset here.
+    pub truncated_in: Option<LeaderEpoch>,
     /// Earlier commits of clients yield even to a lower offset. In a failback, their output may have been truncated.
     pub replaces_before: Option<Timestamp>,
+}
+
+impl MirroredOffset {
+    /// The offset that follows an `earlier` copy; `None` if the source has none.
+    #[must_use]
+    pub fn after(&self, earlier: Option<Offset>) -> Option<Offset> {
+        let limit = if bugs::on("mirror-without-clamp") { self.offset? } else { self.offset?.min(self.high_watermark) };
+        Some(earlier.map_or(self.safe, |earlier| earlier.max(self.safe)).min(limit))
+    }
+
+    /// Read `topics` under the shard's lock, so that a round that began before a stop writes nothing after it.
+    pub(super) fn is_current(&self, topics: &dyn ClusterMetadata) -> bool {
+        (topics.topic_id(&self.topic), topics.mirroring_revision(&self.topic))
+            == (Some(self.topic_id), Some(self.revision))
+    }
 }
 
 /// Why an offset that should have been copied was not.
@@ -52,39 +74,50 @@ pub enum NotMirrored {
     StateChanged,
     /// An open transaction here has committed an offset for the partition.
     PendingTransaction,
-    /// A share group here has the same ID.
-    ShareGroup,
+    /// A group of another type has the same ID here.
+    OtherType,
     /// The metadata or the group ID is too long.
     TooLarge,
+    /// The group's members here subscribe to the topic, and are behind the source's.
+    Subscribed,
+    /// A client here has committed a lower offset than the source has.
+    CommittedHere,
 }
+
+/// A group and a topic, and why some of their offsets were not copied.
+pub type Skipped = (Arc<str>, Arc<str>, NotMirrored);
+
+/// A group, a topic and a partition.
+pub type OffsetKey = (Arc<str>, Arc<str>, i32);
 
 /// The source's offset when it was last compared with ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceOffset {
     offset: Offset,
-    /// After a truncation, which comes with a new revision, the same offset has to be compared again.
-    revision: u64,
+    truncated_in: Option<LeaderEpoch>,
 }
 
 /// By topic and partition.
 pub(super) type SourceOffsets = SortedMap<(Arc<str>, i32), SourceOffset>;
 
 impl GroupCoordinator {
+    /// Lists the copies in `topics`, so that a mirror can find those that the source has deleted.
+    pub(super) fn mirrored_offsets(&self, token: Token, topics: &[Arc<str>]) -> Outcome {
+        let copies = topics.iter().flat_map(|topic| self.state.offsets.of_topic(topic)).filter(|it| it.3.is_mirrored);
+        let keys = copies.map(|(group, topic, partition, _)| (Arc::clone(group), Arc::clone(topic), partition));
+        Outcome::answer(token, Response::MirroredOffsets(Ok(keys.collect())))
+    }
+
     pub(super) fn mirror_offsets(&self, now: Now, token: Token, offsets: &[MirroredOffset]) -> Outcome {
-        // Read under the shard's lock, so that a round that began before a stop writes nothing after it.
         let topics = self.metadata.now();
-        let mut states = SortedMap::new();
+        let mut is_current = SortedMap::new();
         let (mut outcome, mut skipped) = (Outcome::nothing(), Vec::new());
         for source in offsets {
-            let state = states
-                .entry(&*source.topic)
-                .or_insert_with(|| (topics.topic_id(&source.topic), topics.mirroring_revision(&source.topic)));
-            let result = if *state == (Some(source.topic_id), Some(source.revision)) {
-                self.mirror_offset(now, source, &mut outcome)
-            } else {
-                Err(NotMirrored::StateChanged)
+            let result = match is_current.entry(&*source.topic).or_insert_with(|| source.is_current(&*topics)) {
+                true => self.mirror_offset(now, source, &mut outcome),
+                false => Err(NotMirrored::StateChanged),
             };
-            skipped.extend(result.err().map(|reason| (Arc::clone(&source.group), reason)));
+            skipped.extend(result.err().map(|reason| (Arc::clone(&source.group), Arc::clone(&source.topic), reason)));
         }
         skipped.dedup();
         outcome.answer_also(token, Response::MirrorOffsets(Ok(skipped)));
@@ -93,57 +126,78 @@ impl GroupCoordinator {
 
     fn mirror_offset(&self, now: Now, source: &MirroredOffset, outcome: &mut Outcome) -> Result<(), NotMirrored> {
         let MirroredOffset { group, topic, partition, .. } = source;
-        let has_members = !self.is_deserted(group)
-            && match self.find(group) {
-                Found::Later(LaterGroup::Share(_)) => return Err(NotMirrored::ShareGroup),
-                Found::Later(group) => !group.is_empty(),
-                Found::None | Found::Classic(_) => true,
-            };
-        if has_members {
-            return Ok(());
+        // The offset of a deleted topic survives if the group had no coordinator at the time.
+        let stored = self.state.offsets.get(group, topic, *partition);
+        let stored = stored.filter(|stored| [Uuid::ZERO, source.topic_id].contains(&stored.topic_id));
+        let is_behind = stored.map(|stored| stored.offset) < source.offset;
+        if !self.is_deserted(group) {
+            match self.find(group) {
+                Found::Later(LaterGroup::Share(_)) => return Err(NotMirrored::OtherType),
+                found if found.is_subscribed_to(topic) && is_behind => return Err(NotMirrored::Subscribed),
+                found if found.is_subscribed_to(topic) => return Ok(()),
+                _ => {}
+            }
         }
-        let metadata = self.metadata_to_store(Some(&Str::from(&*source.metadata))).ok();
-        let metadata = metadata.filter(|_| !too_long(&Str::from(&**group))).ok_or(NotMirrored::TooLarge)?;
-        let offset = source.offset.min(source.high_watermark);
+        let Some(offset) = source.offset else {
+            if stored.is_some_and(|it| it.is_mirrored) && !self.state.offsets.is_pending(group, topic, *partition) {
+                outcome.records.push(records::offset_tombstone(group, topic, *partition));
+            }
+            return Ok(());
+        };
+        let (key, current) =
+            ((Arc::clone(topic), *partition), SourceOffset { offset, truncated_in: source.truncated_in });
+        let previous = self.soft.source_offsets.get(group).and_then(|offsets| offsets.get(&key)).copied();
+        let changed_from = previous.filter(|previous| *previous != current);
+        let is_outdated = |stored: &CommittedOffset| source.replaces_before.is_some_and(|at| stored.committed < at);
+        let copy = match stored {
+            Some(stored) if stored.is_mirrored => source.after(Some(stored.offset)).filter(|copy| {
+                let age_ms = now.wall.0.saturating_sub(stored.committed.0);
+                *copy != stored.offset
+                    || *copy == source.safe && stored.metadata != source.metadata
+                    || age_ms > self.config.offsets_retention_ms / 2
+            }),
+            Some(stored) if !is_outdated(stored) => changed_from.and_then(|previous| {
+                let went_back = offset < previous.offset && offset < stored.offset;
+                source.after(Some(stored.offset)).filter(|copy| went_back || *copy > stored.offset)
+            }),
+            _ => source.after(None),
+        };
+        if let Some(copy) = copy {
+            let kept = stored.filter(|stored| stored.offset == copy && copy != source.safe);
+            let metadata = kept.map_or(&source.metadata, |stored| &stored.metadata);
+            outcome.records.push(self.copy_record(now, source, copy, metadata)?);
+        }
+        let stays_behind = copy.is_none() && is_behind && stored.is_some_and(|stored| !stored.is_mirrored);
+        // A change that is not safe yet has to count in a later round.
+        if previous != Some(current) && !(stays_behind && changed_from.is_some()) {
+            outcome.changes.push(Change::SourceOffset(Arc::clone(group), key, current));
+        }
+        if stays_behind && changed_from.is_none() { Err(NotMirrored::CommittedHere) } else { Ok(()) }
+    }
+
+    fn copy_record(
+        &self,
+        now: Now,
+        source: &MirroredOffset,
+        offset: Offset,
+        metadata: &str,
+    ) -> Result<Record, NotMirrored> {
+        let MirroredOffset { group, topic, partition, .. } = source;
+        if self.state.offsets.is_pending(group, topic, *partition) {
+            return Err(NotMirrored::PendingTransaction);
+        }
+        let metadata = self.metadata_to_store(Some(&Str::from(metadata))).ok();
         let copy = CommittedOffset {
             record: Offset::NONE,
-            offset: if bugs::on("mirror-without-clamp") { source.offset } else { offset },
+            offset,
             // The source's epochs mean nothing here, and a higher one would stall a Java consumer.
             leader_epoch: LeaderEpoch::NONE,
-            metadata,
+            metadata: metadata.filter(|_| !too_long(&Str::from(&**group))).ok_or(NotMirrored::TooLarge)?,
             committed: now.wall,
             expires: None,
             topic_id: source.topic_id,
             is_mirrored: true,
         };
-        let key = (Arc::clone(topic), *partition);
-        let current = SourceOffset { offset: source.offset, revision: source.revision };
-        let previous = self.soft.source_offsets.get(group).and_then(|offsets| offsets.get(&key)).copied();
-        // The offset of a deleted topic survives if the group had no coordinator at the time.
-        let stored = self.state.offsets.get(group, topic, *partition);
-        let stored = stored.filter(|stored| [Uuid::ZERO, source.topic_id].contains(&stored.topic_id));
-        let is_replaced = stored.is_none_or(|stored| {
-            if stored.is_mirrored {
-                let age_ms = now.wall.0.saturating_sub(stored.committed.0);
-                (stored.offset, &stored.metadata) != (copy.offset, &copy.metadata)
-                    || age_ms > self.config.offsets_retention_ms / 2
-            } else {
-                let went_back = previous.is_some_and(|previous| current.offset < previous.offset);
-                let is_outdated = source.replaces_before.is_some_and(|at| stored.committed < at);
-                is_outdated || went_back || previous != Some(current) && copy.offset >= stored.offset
-            }
-        });
-        if is_replaced {
-            if self.state.offsets.is_pending(group, topic, *partition) {
-                return Err(NotMirrored::PendingTransaction);
-            }
-            outcome.records.push(records::offset_commit(group, topic, *partition, &copy));
-        }
-        // While the clamp holds a copy below a client's commit, the source's offset has yet to be applied.
-        let is_deferred = !is_replaced && stored.is_some_and(|it| !it.is_mirrored && it.offset < source.offset);
-        if previous != Some(current) && !is_deferred {
-            outcome.changes.push(Change::SourceOffset(Arc::clone(group), key, current));
-        }
-        Ok(())
+        Ok(records::offset_commit(group, topic, *partition, &copy))
     }
 }

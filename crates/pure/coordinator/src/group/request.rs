@@ -33,7 +33,7 @@ use protocol::{
 
 use super::{
     metadata::ClusterMetadata,
-    mirrored::{MirroredOffset, NotMirrored},
+    mirrored::{MirroredOffset, OffsetKey, Skipped},
     share::offsets::{ShareBody, ShareResponse},
     transactional,
 };
@@ -100,6 +100,8 @@ pub enum Body<'a> {
     TopicsDeleted(&'a [(String, protocol::types::Uuid)]),
     /// Copy offsets from the source of a mirror. The broker itself sends this.
     MirrorOffsets(&'a [MirroredOffset]),
+    /// List the offsets that a mirror has copied for these topics. The broker itself sends this.
+    MirroredOffsets(&'a [Arc<str>]),
     /// Join a consumer group, stay in it or leave it.
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest<'a>),
     /// Describe consumer groups of this partition.
@@ -143,8 +145,10 @@ pub enum Response {
     DeleteGroups(Vec<DeletableGroupResult<'static>>),
     /// To [`Body::TopicsDeleted`]: whether the offsets were deleted.
     TopicsDeleted(ErrorCode),
-    /// To [`Body::MirrorOffsets`]: the groups of which an offset could not be copied.
-    MirrorOffsets(Result<Vec<(Arc<str>, NotMirrored)>, ErrorCode>),
+    /// To [`Body::MirrorOffsets`]: what was not copied.
+    MirrorOffsets(Result<Vec<Skipped>, ErrorCode>),
+    /// To [`Body::MirroredOffsets`].
+    MirroredOffsets(Result<Vec<OffsetKey>, ErrorCode>),
     /// To [`Body::ConsumerGroupHeartbeat`].
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse<'static>),
     /// To [`Body::ConsumerGroupDescribe`], in the order of the request.
@@ -183,7 +187,9 @@ impl<'a> Body<'a> {
             | Self::ConsumerGroupDescribe(ids)
             | Self::ShareGroupDescribe(ids)
             | Self::StreamsGroupDescribe(ids) => (None, ids),
-            Self::ListGroups(_) | Self::TopicsDeleted(_) | Self::MirrorOffsets(_) => (None, &[]),
+            Self::ListGroups(_) | Self::TopicsDeleted(_) | Self::MirrorOffsets(_) | Self::MirroredOffsets(_) => {
+                (None, &[])
+            }
         };
         one.into_iter().chain(many)
     }
@@ -241,6 +247,7 @@ impl<'a> Body<'a> {
             ),
             Self::TopicsDeleted(_) => Response::TopicsDeleted(error),
             Self::MirrorOffsets(_) => Response::MirrorOffsets(Err(error)),
+            Self::MirroredOffsets(_) => Response::MirroredOffsets(Err(error)),
             Self::ConsumerGroupHeartbeat(_) => later::consumer_heartbeat(error),
             Self::ConsumerGroupDescribe(ids) => later::consumer_describe(ids, error),
             Self::ShareGroupHeartbeat(_) => later::share_heartbeat(error),
@@ -328,6 +335,7 @@ impl Response {
             Self::DeleteGroups(results) => results.iter_mut().for_each(|result| fail(&mut result.error_code)),
             Self::TopicsDeleted(code) => fail(code),
             Self::MirrorOffsets(result) => *result = Err(error),
+            Self::MirroredOffsets(result) => *result = Err(error),
             Self::ConsumerGroupHeartbeat(_) => {
                 *self = later::consumer_heartbeat(error);
             }

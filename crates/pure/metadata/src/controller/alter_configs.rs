@@ -168,7 +168,7 @@ impl Controller {
         }
         let mut outcome = Outcome::atomic(Vec::new(), Vec::new());
         let (mut follows, rules) = (Vec::new(), self.topic_rules());
-        let mut memberships = Memberships::new();
+        let (mut memberships, mut changes_mirror) = (Memberships::new(), false);
         let mut one = |index: usize, resource: Named<'a>| {
             if times[&resource] > 1 {
                 return Err(AlterConfigsError::Duplicate);
@@ -212,6 +212,7 @@ impl Controller {
                 follows.extend(epochs.into_iter().filter(|_| !validate_only));
             }
             if !validate_only {
+                changes_mirror |= altered.changes.iter().any(|(name, _)| alter::is_managed(kind, name));
                 if self.image().features.has_elr() && !bugs::on("eligible-despite-min-isr") {
                     follows.extend(clear_elr(kind, &resource.name, altered.changes.iter().map(|(name, _)| name)));
                 }
@@ -235,6 +236,7 @@ impl Controller {
         let results = order.into_iter().map(|(index, resource)| (index, one(index, resource)));
         outcome.response = results.collect::<SortedMap<_, _>>().into_values().collect();
         outcome.records.extend(follows);
+        outcome.records.extend(self.enter_own_range().filter(|_| changes_mirror));
         outcome
     }
 

@@ -284,8 +284,15 @@ impl Controller {
     }
 
     fn place(&self, topic: &CreatableTopic<'_>, topic_id: Uuid) -> Result<Vec<PartitionImage>, CreateTopicError> {
+        let default = i16::try_from(self.layers().int("default.replication.factor")).unwrap_or(i16::MAX);
         let replication_factor = match topic.replication_factor {
-            -1 => i16::try_from(self.layers().int("default.replication.factor")).unwrap_or(i16::MAX),
+            -1 => default,
+            // A mirror proposes its source's, because its broker cannot see a default that only controllers have.
+            1.. if self.layers().is_set("default.replication.factor")
+                && topic.configs.iter().any(|config| config.name == crate::mirror::TOPIC_CONFIG) =>
+            {
+                default
+            }
             factor if factor > 0 => factor,
             _ => return Err(CreateTopicError::ReplicationFactor),
         };

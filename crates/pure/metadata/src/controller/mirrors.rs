@@ -29,7 +29,7 @@ use crate::{
     image::Configs,
     mirror::{
         COPIED_CONFIGS, MirrorConfig, ParseTopicMirrorError, Phase, TOPIC_CONFIG, TopicMirror, TopicState,
-        TransitionError, config_name, keys, split_config_name,
+        TransitionError, can_be_mirrored, config_name, keys, split_config_name,
     },
 };
 
@@ -44,7 +44,7 @@ pub enum MirrorError {
     UnknownMirror(String),
     #[error("The mirror '{0}' is stopped, so it creates no topics.")]
     Stopped(String),
-    #[error("Internal topics, whose names start with __, cannot be mirrored.")]
+    #[error("The brokers' own topics cannot be mirrored.")]
     InternalTopic,
     #[error("The topic is read-only, because the mirror '{0}' copies it. Change it at the source, or stop the mirror.")]
     ReadOnly(String),
@@ -155,7 +155,7 @@ impl Controller {
     }
 
     fn check_joining(&self, topic: &str, mirror: &str) -> Result<(), MirrorError> {
-        if topic.starts_with("__") {
+        if !can_be_mirrored(topic) {
             return Err(MirrorError::InternalTopic);
         }
         if self.mirror_value(mirror, keys::BOOTSTRAP_SERVERS).is_none() {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use protocol::sorted::SortedMap;
-use security::pattern::Pattern;
 
+use super::{COPIED_CONFIGS, Patterns, Released, TOPIC_CONFIG};
 use crate::{
-    config::ResourceType,
+    config::{ResourceType, table, value},
     image::{ConfigResource, Configs, Image},
 };
 
@@ -17,6 +17,8 @@ pub mod keys {
     pub const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
     pub const TOPICS_INCLUDE: &str = "topics.include";
     pub const TOPICS_EXCLUDE: &str = "topics.exclude";
+    pub const TOPICS_RELEASED: &str = "topics.released";
+    pub const TOPIC_CONFIGS: &str = "topic.configs";
     pub const GROUPS_INCLUDE: &str = "groups.include";
     pub const ACL_PRINCIPALS: &str = "acls.principals";
     pub const MAX_BYTES_PER_SECOND: &str = "max.bytes.per.second";
@@ -63,69 +65,6 @@ pub struct MirrorConfigError {
     pub reason: String,
 }
 
-/// A comma-separated list of Java regular expressions, each for whole names. An empty list matches nothing.
-#[derive(Clone, Debug, Default)]
-pub struct Patterns {
-    text: String,
-    patterns: Vec<Pattern>,
-}
-
-impl Patterns {
-    /// Commas inside brackets, braces or parentheses, or after a backslash, belong to their expression.
-    ///
-    /// # Errors
-    /// An expression is invalid or too large.
-    pub fn new(text: &str) -> Result<Self, String> {
-        let compile =
-            |pattern| Pattern::new(pattern).map_err(|reason| format!("invalid pattern `{pattern}`: {reason}"));
-        Ok(Self { text: text.to_owned(), patterns: split(text).map(compile).collect::<Result<_, _>>()? })
-    }
-
-    #[must_use]
-    pub fn matches(&self, name: &str) -> bool {
-        self.patterns.iter().any(|pattern| pattern.matches(name))
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.patterns.is_empty()
-    }
-
-    /// The text of a list with the expressions of both.
-    #[must_use]
-    pub fn union(&self, other: &Self) -> String {
-        let added = split(&other.text).filter(|pattern| split(&self.text).all(|own| own != *pattern));
-        split(&self.text).chain(added).collect::<Vec<_>>().join(",")
-    }
-
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.text
-    }
-}
-
-impl PartialEq for Patterns {
-    fn eq(&self, other: &Self) -> bool {
-        self.text == other.text
-    }
-}
-
-fn split(list: &str) -> impl Iterator<Item = &str> {
-    let (mut depth, mut is_escaped) = (0_usize, false);
-    let is_separator = move |character| {
-        match character {
-            _ if is_escaped => is_escaped = false,
-            '\\' => is_escaped = true,
-            '(' | '[' | '{' => depth += 1,
-            ')' | ']' | '}' => depth = depth.saturating_sub(1),
-            ',' => return depth == 0,
-            _ => {}
-        }
-        false
-    };
-    list.split(is_separator).map(str::trim).filter(|pattern| !pattern.is_empty())
-}
-
 /// The settings of one mirror.
 #[derive(Clone, PartialEq)]
 pub struct MirrorConfig {
@@ -136,6 +75,9 @@ pub struct MirrorConfig {
     pub security: Arc<Configs>,
     pub topics_include: Patterns,
     pub topics_exclude: Patterns,
+    pub topics_released: Released,
+    /// For the topics that the mirror creates.
+    pub topic_configs: Configs,
     pub groups_include: Patterns,
     /// Matched against `TYPE:NAME`.
     pub acl_principals: Patterns,
@@ -182,6 +124,10 @@ impl MirrorConfig {
             security: Arc::new(security.map(|(key, value)| (key.clone(), value.clone())).collect()),
             topics_include: patterns(keys::TOPICS_INCLUDE, "")?,
             topics_exclude: patterns(keys::TOPICS_EXCLUDE, "")?,
+            topics_released: Released::new(get(keys::TOPICS_RELEASED).unwrap_or_default())
+                .map_err(|reason| invalid(keys::TOPICS_RELEASED, &reason))?,
+            topic_configs: topic_configs(get(keys::TOPIC_CONFIGS).unwrap_or_default())
+                .map_err(|reason| invalid(keys::TOPIC_CONFIGS, &reason))?,
             groups_include: patterns(keys::GROUPS_INCLUDE, ".*")?,
             acl_principals: patterns(keys::ACL_PRINCIPALS, "")?,
             max_bytes_per_second: get(keys::MAX_BYTES_PER_SECOND).map(rate).transpose()?,
@@ -235,32 +181,59 @@ impl MirrorConfig {
         grouped.iter().filter_map(|(name, values)| Self::new(name, values).ok()).collect()
     }
 
-    /// Whether the patterns select a topic. Internal topics, whose names start with `__`, never match.
+    /// Whether the patterns select a topic. A name that starts with `__` needs a pattern that does too.
     #[must_use]
     pub fn includes_topic(&self, topic: &str) -> bool {
-        !topic.starts_with("__") && self.topics_include.matches(topic) && !self.topics_exclude.matches(topic)
+        self.topics_include.selects_topic(topic) && !self.topics_exclude.matches(topic)
     }
+
+    /// Whether the mirror is responsible for a topic name: it creates that topic, keeps clients from doing so, and
+    /// copies its ACLs.
+    #[must_use]
+    pub fn owns(&self, topic: &str) -> bool {
+        self.includes_topic(topic) && !self.topics_released.contains(topic)
+    }
+}
+
+/// Reads `KEY=VALUE,KEY=VALUE`.
+fn topic_configs(text: &str) -> Result<Configs, String> {
+    let config = |pair: &str| {
+        let (key, text) = pair.split_once('=').ok_or("expected a comma-separated list of KEY=VALUE")?;
+        let (key, text) = (key.trim(), text.trim());
+        let def = table::find(ResourceType::Topic, key).filter(|_| key != TOPIC_CONFIG);
+        let def = def.ok_or_else(|| format!("unknown topic config {}", key.escape_debug()))?;
+        if COPIED_CONFIGS.contains(&key) {
+            return Err(format!("{key} is copied from the source"));
+        }
+        value::parse(def, text).map_err(|error| error.to_string())?;
+        Ok((key.to_owned(), text.to_owned()))
+    };
+    text.split(',').filter(|pair| !pair.trim().is_empty()).map(config).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn mirror(values: &[(&str, &str)]) -> Result<MirrorConfig, MirrorConfigError> {
+        let values = values.iter().chain(&[(keys::BOOTSTRAP_SERVERS, "a:1")]);
+        MirrorConfig::new("dr", &values.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+    }
+
     #[test]
-    fn patterns_match_whole_names() {
-        let patterns = Patterns::new(r"shop\..*, a{1,2},x|y,b\,c").unwrap();
-        for (name, expected) in [
-            ("shop.x", true),
-            ("eshop.x", false),
-            ("aa", true),
-            ("aaa", false),
-            ("y", true),
-            ("xy", false),
-            ("b,c", true),
-        ] {
-            assert_eq!(patterns.matches(name), expected, "{name}");
+    fn a_mirror_owns_the_names_that_it_selects_and_has_not_released() {
+        let values = [(keys::TOPICS_INCLUDE, ".*,__.*"), (keys::TOPICS_EXCLUDE, "x"), (keys::TOPICS_RELEASED, "a.*")];
+        let mirror = mirror(&values).unwrap();
+        let names = ["b", "x", "a1", "__heartbeat", "__consumer_offsets", "__remote_log_metadata"];
+        assert_eq!(names.map(|name| mirror.owns(name)), [true, false, false, true, false, false]);
+    }
+
+    #[test]
+    fn topic_configs_are_validated() {
+        let configs = |text| mirror(&[(keys::TOPIC_CONFIGS, text)]).map(|mirror| mirror.topic_configs.len());
+        assert_eq!(configs("remote.storage.enable=true, local.retention.ms=5"), Ok(2));
+        for invalid in ["retention.ms=1", "milena.mirror=", "unknown=1", "local.retention.ms=soon", "segment"] {
+            assert!(configs(invalid).is_err(), "{invalid}");
         }
-        assert!(!Patterns::new(" ").unwrap().matches(""));
-        assert!(Patterns::new("a)|(b").is_err());
     }
 }

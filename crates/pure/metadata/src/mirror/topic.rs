@@ -3,10 +3,11 @@
 use std::{fmt, str::FromStr};
 
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, Timestamp, Uuid},
 };
 
+use super::Findings;
 use crate::image::{Configs, Image};
 
 pub const TOPIC_CONFIG: &str = "milena.mirror";
@@ -78,13 +79,27 @@ pub struct TopicMirror {
     pub aligned_at: Option<Timestamp>,
     /// By partition.
     pub truncations: SortedMap<i32, Truncation>,
+    pub findings: Findings,
+    /// Whether the source has deleted the topic. It stays set after a stop, so that no mirror copies the topic back.
+    pub is_orphan: bool,
+    /// In `STOPPING`, the partitions that have yet to reset their producers; `None` for all. The others are writable.
+    pub unfinished: Option<SortedSet<i32>>,
 }
 
 impl TopicMirror {
     #[must_use]
     pub fn new(name: impl Into<String>, state: TopicState) -> Self {
-        let truncations = SortedMap::new();
-        Self { name: name.into(), state, revision: 1, source_topic_id: None, aligned_at: None, truncations }
+        Self {
+            name: name.into(),
+            state,
+            revision: 1,
+            source_topic_id: None,
+            aligned_at: None,
+            truncations: SortedMap::new(),
+            findings: Findings::default(),
+            is_orphan: false,
+            unfinished: None,
+        }
     }
 
     /// From a topic's dynamic configs. The controller stores only valid values.
@@ -101,10 +116,37 @@ impl TopicMirror {
     /// The next revision, in `state`.
     #[must_use]
     pub fn next(&self, state: TopicState) -> Self {
-        Self { state, revision: self.revision.saturating_add(1), ..self.clone() }
+        let unfinished = self.unfinished.clone().filter(|_| state == TopicState::Stopping);
+        Self { state, revision: self.revision.saturating_add(1), unfinished, ..self.clone() }
     }
 
-    /// Whether clients may not write to the topic.
+    /// The revision with which a writable topic joins the mirror `name`.
+    #[must_use]
+    pub fn joining(current: Option<&Self>, name: &str) -> Self {
+        let revision = current.map_or(1, |stopped| stopped.revision.saturating_add(1));
+        Self { revision, ..Self::new(name, TopicState::LogAlignment) }
+    }
+
+    /// Allows a truncation, which ends the partition's divergence.
+    pub fn truncate(&mut self, partition: i32, truncation: Truncation) {
+        self.truncations.insert(partition, truncation);
+        self.findings.forget_failures(partition);
+    }
+
+    /// The topic's state, except for a partition that has stopped before the others.
+    #[must_use]
+    pub fn state_of(&self, partition: i32) -> TopicState {
+        let has_stopped = self.unfinished.as_ref().is_some_and(|unfinished| !unfinished.contains(&partition));
+        if has_stopped { TopicState::Stopped } else { self.state }
+    }
+
+    /// Whether records may still arrive from the source.
+    #[must_use]
+    pub fn is_copying(&self) -> bool {
+        self.state < TopicState::Stopping
+    }
+
+    /// Whether clients may not write to some or all partitions.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.state != TopicState::Stopped
@@ -123,6 +165,15 @@ impl fmt::Display for TopicMirror {
         for (index, (partition, truncation)) in self.truncations.iter().enumerate() {
             let separator = if index == 0 { ",truncate=" } else { ";" };
             write!(f, "{separator}{partition}:{}:{}", truncation.offset.0, truncation.leader_epoch.0)?;
+        }
+        if !self.findings.is_empty() {
+            write!(f, ",findings={}", self.findings)?;
+        }
+        if self.is_orphan {
+            f.write_str(",orphan=true")?;
+        }
+        for (index, partition) in self.unfinished.iter().flatten().enumerate() {
+            write!(f, "{}{partition}", if index == 0 { ",unfinished=" } else { ";" })?;
         }
         Ok(())
     }
@@ -161,6 +212,9 @@ fn parse(text: &str) -> Option<TopicMirror> {
             .flat_map(|list| list.split(';'))
             .map(truncation)
             .collect::<Option<_>>()?,
+        findings: field("findings").map(str::parse).transpose().ok()?.unwrap_or_default(),
+        is_orphan: field("orphan").map(str::parse).transpose().ok()?.unwrap_or_default(),
+        unfinished: field("unfinished").map(|list| list.split(';').map(str::parse).collect()).transpose().ok()?,
     })
 }
 
@@ -178,6 +232,10 @@ mod tests {
         let aligned = TopicMirror { aligned_at: Some(Timestamp(9)), ..TopicMirror::new("dr", TopicState::Mirroring) };
         assert_eq!(aligned.to_string(), "name=dr,state=MIRRORING,revision=1,aligned=9");
         assert_eq!(aligned.to_string().parse(), Ok(aligned));
+        let text = "name=dr,state=STOPPING,revision=4,findings=0:skipped:1:3,orphan=true,unfinished=1;3";
+        let stopping: TopicMirror = text.parse().unwrap();
+        assert_eq!(stopping.to_string(), text);
+        assert_eq!([0, 1].map(|partition| stopping.state_of(partition)), [TopicState::Stopped, TopicState::Stopping]);
         for invalid in ["", "name=dr", "name=dr,state=FAILED,revision=1", "name=dr,state=PAUSED,revision=1,truncate=1"]
         {
             assert_eq!(invalid.parse::<TopicMirror>(), Err(ParseTopicMirrorError), "{invalid}");

@@ -29,6 +29,8 @@ pub enum TransitionError {
     SourceTopicId,
     #[error("a truncation needs an offset of at least 0, and is impossible after a stop")]
     Truncation,
+    #[error("only a STOPPING topic has unfinished partitions, and one that has finished stays writable")]
+    Unfinished,
 }
 
 impl TopicMirror {
@@ -42,6 +44,7 @@ impl TopicMirror {
 
     pub(crate) fn check_created(&self) -> Result<(), TransitionError> {
         let is_initial = self.state == TopicState::Mirroring && self.revision == 1 && self.truncations.is_empty();
+        let is_initial = is_initial && self.unfinished.is_none();
         is_initial.then_some(()).ok_or(TransitionError::Creation)
     }
 
@@ -56,6 +59,9 @@ impl TopicMirror {
         let expected = old.map_or(1, |old| old.revision.saturating_add(1));
         if new.revision != expected {
             return Err(TransitionError::Stale { expected });
+        }
+        if !new.keeps_finished(old) {
+            return Err(TransitionError::Unfinished);
         }
         let Some(old) = read_only else {
             let is_fresh = new.state == LogAlignment && new.truncations.is_empty() && new.source_topic_id.is_none();
@@ -77,6 +83,19 @@ impl TopicMirror {
             return Err(TransitionError::Truncation);
         }
         Ok(())
+    }
+
+    /// A second reset would abort the transactions of this cluster's producers.
+    fn keeps_finished(&self, old: Option<&Self>) -> bool {
+        let old = old.filter(|old| old.state == TopicState::Stopping);
+        match (&self.unfinished, old.map(|old| &old.unfinished)) {
+            (None, Some(Some(_))) => self.state != TopicState::Stopping,
+            (None, _) => true,
+            (Some(_), None) => false,
+            (Some(now), Some(before)) => {
+                self.state == TopicState::Stopping && before.as_ref().is_none_or(|before| now.is_subset(before))
+            }
+        }
     }
 
     fn is_untouched(&self) -> bool {

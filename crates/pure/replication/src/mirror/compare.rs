@@ -3,13 +3,15 @@
 //! The search compares the last few local batches. Logs that have diverged do not converge again, so a match there
 //! vouches for everything before it. After a mismatch it bisects for the last match. Records that only one side has
 //! prove nothing [by themselves](super::successors), because the other may have compacted them.
+//!
+//! It compares records instead of batches, because some products encode their batches anew for each fetch.
 
 use std::cmp::Ordering;
 
 use protocol::{
     records::{BatchHeader, RecordBatch},
     status::{MirrorFault, MirrorFaultKind},
-    types::Offset,
+    types::{Offset, OffsetRange, ProducerId},
 };
 
 use super::{Batches, Local, LocalLog, SuccessorScan, fault};
@@ -25,22 +27,27 @@ const STRICT_WINDOW_BYTES: usize = 2 << 20;
 
 const MIN_PROBE_BYTES: usize = 16 << 10;
 
-/// Each batch costs a read of the local log.
-const MAX_BATCHES_PER_PROBE: usize = 64;
+/// Each pair of overlapping batches costs a read of the local log.
+const MAX_PAIRS_PER_PROBE: usize = 64;
+
+/// How much of the unmatched end of the log is searched for keys that need a successor.
+const SAMPLE_BATCHES: usize = 256;
+const SAMPLE_BYTES: usize = 4 << 20;
 
 pub(super) const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Search {
-    /// Where the last match ends. Without one, the first offset that both logs have.
+    /// The last boundary of local batches up to which the logs match. Without one, the first offset that both have.
     low: Offset,
+    /// Where the last match ends, which may be within a local batch.
+    same_to: Offset,
     /// No match is left to find from here on.
     high: Offset,
     /// The current scan started here, and has reached `cursor`.
     from: Offset,
     cursor: Offset,
-    /// Where the first scan, of the last few local batches, started.
-    window_start: Offset,
+    /// Whether this is the first scan, of the last few local batches.
     is_window: bool,
     bytes: usize,
     has_match: bool,
@@ -62,22 +69,15 @@ impl Search {
         log: &dyn LocalLog,
     ) -> Result<Self, MirrorFault> {
         let (low, high) = (local.start.max(source_start), shorter.unwrap_or(local.end));
-        let (mut from, mut bytes) = (high, 0);
-        for _ in 0..WINDOW_BATCHES {
-            if from <= low || bytes >= if is_strict { STRICT_WINDOW_BYTES } else { WINDOW_BYTES } {
-                break;
-            }
-            let batch = log.batch_from(from.plus(-1))?.unwrap_or_default();
-            let Some(header) = BatchHeader::read(&batch).ok().filter(|header| header.base_offset < from) else { break };
-            (from, bytes) = (header.base_offset, bytes + batch.len());
-        }
+        let max_bytes = if is_strict { STRICT_WINDOW_BYTES } else { WINDOW_BYTES };
+        let (from, bytes) = last_batches(log, low..high, WINDOW_BATCHES, max_bytes)?;
         let from = from.min(high.plus(-1)).max(low);
         Ok(Self {
             low,
+            same_to: low,
             high,
             from,
             cursor: from,
-            window_start: from,
             is_window: true,
             bytes: bytes.max(MIN_PROBE_BYTES),
             has_match: false,
@@ -104,7 +104,9 @@ impl Search {
 
     /// Takes the source's batches from the cursor on; `None` if it has no more.
     pub(super) fn advance(&mut self, batches: Option<&Batches<'_>>, log: &dyn LocalLog) -> Result<(), MirrorFault> {
-        for theirs in batches.into_iter().flat_map(Batches::iter).take(MAX_BATCHES_PER_PROBE) {
+        let mut remaining = batches.into_iter().flat_map(Batches::iter).peekable();
+        for _ in 0..MAX_PAIRS_PER_PROBE {
+            let Some(theirs) = remaining.peek() else { break };
             let base = theirs.base_offset.min(self.high);
             if base > self.cursor {
                 self.skip_to(base, log)?;
@@ -112,24 +114,12 @@ impl Search {
             if self.cursor >= self.high {
                 break;
             }
-            let ours = log.batch_from(self.cursor)?;
-            let likeness = match ours.as_deref().map(parse).transpose()? {
-                Some(ours) if ours.base_offset < theirs.next_offset() => compare(&ours, &theirs),
-                // The local log ends with a gap, and copying cannot continue in the middle of a batch.
-                _ if theirs.next_offset() > self.local.end => Likeness::Different,
-                _ => Likeness::Unknown,
-            };
-            match likeness {
-                Likeness::Same => (self.low, self.has_match) = (theirs.next_offset(), true),
-                Likeness::Unknown if ours.is_none() && theirs.record_count == 0 => {}
-                Likeness::Unknown => self.unverified = self.unverified.max(theirs.next_offset()),
-                Likeness::Different => {
-                    (self.differs, self.high) = (true, self.from.min(base));
-                    self.bisect();
-                    return Ok(());
-                }
+            if self.compare_at_cursor(theirs, log)? == Likeness::Different {
+                (self.differs, self.high) = (true, self.from.min(self.cursor));
+                self.bisect();
+                return Ok(());
             }
-            self.cursor = theirs.next_offset();
+            remaining.next_if(|theirs| theirs.next_offset() <= self.cursor);
         }
         if batches.is_none() {
             self.skip_to(self.high, log)?;
@@ -141,6 +131,32 @@ impl Search {
             self.bisect();
         }
         Ok(())
+    }
+
+    /// Compares a batch of the source with the next local one. Unless they differ, moves on to where either ends.
+    fn compare_at_cursor(&mut self, theirs: &RecordBatch<'_>, log: &dyn LocalLog) -> Result<Likeness, MirrorFault> {
+        let next = log.batch_from(self.cursor)?;
+        let ours = next.as_deref().map(parse).transpose()?.filter(|ours| ours.base_offset < theirs.next_offset());
+        let until = ours.as_ref().map_or(theirs.next_offset(), |ours| ours.next_offset().min(theirs.next_offset()));
+        let likeness = match &ours {
+            Some(ours) => compare(ours, theirs),
+            // The local log ends with a gap, where the source has a batch as its producer wrote it.
+            None if until > self.local.end && theirs.producer_id != ProducerId::NONE => Likeness::Different,
+            None => Likeness::Unknown,
+        };
+        match (likeness, ours) {
+            (Likeness::Different, _) => return Ok(likeness),
+            (Likeness::Same, Some(ours)) => {
+                // A log can only be truncated between batches.
+                let boundary = if until == ours.next_offset() { until } else { ours.base_offset };
+                self.has_match |= boundary >= self.low;
+                (self.low, self.same_to) = (self.low.max(boundary), self.same_to.max(until));
+            }
+            _ if next.is_none() && theirs.record_count == 0 => {}
+            _ => self.unverified = self.unverified.max(until),
+        }
+        self.cursor = until;
+        Ok(likeness)
     }
 
     /// Passes a gap in the source's log.
@@ -165,9 +181,10 @@ impl Search {
         if self.has_match { self.low } else { self.local.start.min(self.source_start) }
     }
 
-    /// The scan for the window's records after the last match, which the source does not have.
+    /// The scan for the records after the last match, which the source does not have.
     pub(super) fn successor_scan(&self, log: &dyn LocalLog) -> Result<Option<SuccessorScan>, MirrorFault> {
-        SuccessorScan::new(self.low.max(self.window_start)..self.local.end, self.matches_to(), log)
+        let (from, _) = last_batches(log, self.same_to..self.local.end, SAMPLE_BATCHES, SAMPLE_BYTES)?;
+        SuccessorScan::new(from.max(self.same_to), &self.local, self.matches_to(), log)
     }
 
     /// The result. Removing the local records from its offset on leaves a prefix of the source's log.
@@ -189,36 +206,70 @@ impl Search {
     }
 }
 
+/// Where the last local batches within `offsets` begin, and their size. Stops at a gap, or once a limit is reached.
+fn last_batches(
+    log: &dyn LocalLog,
+    offsets: OffsetRange,
+    max_count: usize,
+    max_bytes: usize,
+) -> Result<(Offset, usize), MirrorFault> {
+    let (mut from, mut bytes) = (offsets.end, 0);
+    for _ in 0..max_count {
+        if from <= offsets.start || bytes >= max_bytes {
+            break;
+        }
+        let batch = log.batch_from(from.plus(-1))?.unwrap_or_default();
+        let Some(header) = BatchHeader::read(&batch).ok().filter(|header| header.base_offset < from) else { break };
+        (from, bytes) = (header.base_offset, bytes + batch.len());
+    }
+    Ok((from, bytes))
+}
+
 pub(super) fn parse(bytes: &[u8]) -> Result<RecordBatch<'_>, MirrorFault> {
     let detail = "the local log has a message format older than 2, which cannot be compared";
     RecordBatch::new(bytes).ok_or_else(|| fault(MirrorFaultKind::Unsupported, detail))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Likeness {
+pub(super) enum Likeness {
     Same,
     Different,
     /// Compaction has left nothing to compare.
     Unknown,
 }
 
-/// Compares two batches whose offsets overlap. Compaction keeps a batch's offsets and producer, but may remove records,
-/// compress the others again, and set a delete horizon.
-fn compare(ours: &RecordBatch<'_>, theirs: &RecordBatch<'_>) -> Likeness {
-    let identity = |batch: &BatchHeader| {
-        let kind = (batch.attributes.is_control(), batch.attributes.is_transactional());
-        (batch.base_offset, batch.last_offset_delta, batch.producer_id, batch.producer_epoch, batch.base_sequence, kind)
-    };
-    if identity(ours.header()) != identity(theirs.header()) {
+/// Compares two batches whose offsets overlap.
+///
+/// Compaction may remove records, compress the others again and set a delete horizon. Redpanda's also clears the
+/// transactional flag.
+pub(super) fn compare(ours: &RecordBatch<'_>, theirs: &RecordBatch<'_>) -> Likeness {
+    let offsets = |batch: &BatchHeader| (batch.base_offset, batch.last_offset_delta);
+    let producer = |batch: &BatchHeader| (batch.producer_id, batch.producer_epoch);
+    let (one, other) = (ours.header(), theirs.header());
+    let has_same_offsets = offsets(one) == offsets(other);
+    // The producer decides which marker ends a transaction.
+    if one.attributes.is_transactional() && other.attributes.is_transactional() && producer(one) != producer(other) {
         return Likeness::Different;
     }
-    if ours.crc == theirs.crc && ours.body() == theirs.body() {
+    if has_same_offsets && ours.crc == theirs.crc && ours.body() == theirs.body() {
         return Likeness::Same;
     }
-    match compare_records(ours, theirs) {
-        None => Likeness::Different,
-        Some(Likeness::Unknown) if ours.max_timestamp == theirs.max_timestamp => Likeness::Same,
-        Some(likeness) => likeness,
+    let likeness = compare_records(ours, theirs).unwrap_or(Likeness::Different);
+    if likeness != Likeness::Unknown {
+        return likeness;
+    }
+    // Without a common record, the headers are the only evidence.
+    let has_producers = one.producer_id != ProducerId::NONE && other.producer_id != ProducerId::NONE;
+    let origin = |batch: &BatchHeader| {
+        let first_sequence = i64::from(batch.base_sequence).wrapping_sub(batch.base_offset.0);
+        (producer(batch), first_sequence & i64::from(i32::MAX))
+    };
+    match () {
+        () if has_producers && origin(one) != origin(other) => Likeness::Different,
+        () if has_same_offsets && origin(one) == origin(other) && one.max_timestamp == other.max_timestamp => {
+            Likeness::Same
+        }
+        () => Likeness::Unknown,
     }
 }
 
@@ -227,6 +278,7 @@ fn compare_records(ours: &RecordBatch<'_>, theirs: &RecordBatch<'_>) -> Option<L
     if ours.record_count == 0 || theirs.record_count == 0 {
         return Some(Likeness::Unknown);
     }
+    let is_same_kind = ours.attributes.is_control() == theirs.attributes.is_control();
     let bodies = (ours.decompress(MAX_DECOMPRESSED_BYTES).ok()?, theirs.decompress(MAX_DECOMPRESSED_BYTES).ok()?);
     let (mut ours, mut theirs) = (ours.records(&bodies.0), theirs.records(&bodies.1));
     let (mut left, mut right, mut likeness) = (ours.next(), theirs.next(), Likeness::Unknown);
@@ -235,7 +287,7 @@ fn compare_records(ours: &RecordBatch<'_>, theirs: &RecordBatch<'_>) -> Option<L
         let order = one.offset.cmp(&other.offset);
         if order == Ordering::Equal {
             let is_same = (one.timestamp, one.key, one.value) == (other.timestamp, other.key, other.value);
-            if !is_same || !Iterator::eq(one.headers, other.headers) {
+            if !is_same_kind || !is_same || !Iterator::eq(one.headers, other.headers) {
                 return Some(Likeness::Different);
             }
             likeness = Likeness::Same;

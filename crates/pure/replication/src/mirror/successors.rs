@@ -3,16 +3,19 @@
 //! Compaction removes a record only in favor of a later one with the same key. If the rest of the source's log has no
 //! such *successor*, the source has lost the record, and has compacted away whatever took its offset. This reads ahead
 //! without copying, so a new leader comes to the same result.
+//!
+//! A tombstone also disappears once it has expired, and takes its key's records along. Where that may have happened,
+//! a missing successor is only a suspicion, which is reported but stops nothing.
 
 use protocol::{
-    records::{Record, RecordBatch},
-    sorted::SortedSet,
+    records::{ControlRecordType, Record, RecordBatch},
+    sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
     types::{Offset, OffsetRange},
 };
 
 use super::{
-    Batches, LocalLog,
+    Batches, Local, LocalLog,
     compare::{MAX_DECOMPRESSED_BYTES, parse},
     fault,
 };
@@ -25,10 +28,20 @@ pub(super) const PROBE_BYTES: usize = 1 << 20;
 const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 1024;
 
+/// What it means if a key has no successor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Evidence {
+    Proof,
+    /// Its last record is a tombstone that should not have expired, but timestamps can be wrong.
+    Suspicion,
+}
+
+type Keys = SortedMap<Vec<u8>, Evidence>;
+
 #[derive(Clone, Debug)]
 pub(super) struct SuccessorScan {
     /// The keys whose successors have not been seen.
-    keys: SortedSet<Vec<u8>>,
+    keys: Keys,
     /// Where to fetch next.
     pub(super) cursor: Offset,
     /// The logs are known to match up to here.
@@ -39,28 +52,46 @@ pub(super) struct SuccessorScan {
 }
 
 impl SuccessorScan {
-    /// The source has none of the `missing` records, which reach to the local end. `None` if none needs a successor.
+    /// The source has none of the local records from `from` on. `None` if none of them needs a successor.
     pub(super) fn new(
-        missing: OffsetRange,
+        from: Offset,
+        local: &Local,
         matches_to: Offset,
         log: &dyn LocalLog,
     ) -> Result<Option<Self>, MirrorFault> {
-        let (mut keys, mut offset) = (SortedSet::new(), missing.start);
-        while offset < missing.end
+        let (mut keys, mut offset) = (Keys::new(), from);
+        // By producer. Aborted records disappear without a successor, so these count only once they are committed.
+        let mut uncommitted = SortedMap::<_, Keys>::new();
+        while offset < local.end
             && let Some(bytes) = log.batch_from(offset)?
         {
             let batch = parse(&bytes)?;
             for_each_keyed(&batch, |key, record| {
-                // Tombstones and aborted records disappear without a successor.
-                if record.value.is_none() || batch.attributes.is_transactional() {
-                    keys.remove(key);
-                } else if record.offset >= missing.start && keys.len() < MAX_KEYS && key.len() <= MAX_KEY_BYTES {
-                    keys.insert(key.to_vec());
+                if batch.attributes.is_control() {
+                    let ended = uncommitted.remove(&batch.producer_id).unwrap_or_default();
+                    if ControlRecordType::from_key(key) == Some(ControlRecordType::Commit) {
+                        keys.extend(ended.into_iter().take(MAX_KEYS.saturating_sub(keys.len())));
+                    }
+                    return;
+                }
+                if record.value.is_none() {
+                    uncommitted.values_mut().chain([&mut keys]).for_each(|keys| _ = keys.remove(key));
+                }
+                let evidence = match record.value {
+                    Some(_) => Evidence::Proof,
+                    None if record.timestamp > local.tombstone_horizon => Evidence::Suspicion,
+                    None => return,
+                };
+                let is_transactional = batch.attributes.is_transactional();
+                let keys = if is_transactional { uncommitted.entry(batch.producer_id).or_default() } else { &mut keys };
+                if record.offset >= from && keys.len() < MAX_KEYS && key.len() <= MAX_KEY_BYTES {
+                    keys.insert(key.to_vec(), evidence);
                 }
             })?;
             offset = batch.next_offset();
         }
-        Ok((!keys.is_empty()).then_some(Self { keys, cursor: missing.end, matches_to, missing, has_gaps: false }))
+        let (cursor, missing) = (local.end, from..local.end);
+        Ok((!keys.is_empty()).then_some(Self { keys, cursor, matches_to, missing, has_gaps: false }))
     }
 
     /// Whether an interrupted scan can take the place of a `new` one.
@@ -71,7 +102,7 @@ impl SuccessorScan {
     /// Takes the source's batches from the cursor on; `None` if it has no more below `end`, its high watermark. Returns
     /// whether the scan is over.
     pub(super) fn advance(&mut self, batches: Option<&Batches<'_>>, end: Offset) -> Result<bool, MirrorFault> {
-        for batch in batches.into_iter().flat_map(Batches::iter) {
+        for batch in batches.into_iter().flat_map(Batches::iter).filter(|batch| !batch.attributes.is_control()) {
             for_each_keyed(&batch, |key, _| _ = self.keys.remove(key))?;
         }
         self.has_gaps |= batches.map_or(self.cursor < end, |batches| is_compacted(&batches.bytes, self.cursor));
@@ -82,12 +113,18 @@ impl SuccessorScan {
     pub(super) fn divergence(&self) -> Option<MirrorFault> {
         let offset = self.matches_to;
         let detail = format!("the source lacks records from offset {offset} on, and no later ones have their keys");
-        (!self.keys.is_empty()).then(|| fault(MirrorFaultKind::Diverged { offset }, detail))
+        let has_proof = self.keys.values().any(|evidence| *evidence == Evidence::Proof);
+        has_proof.then(|| fault(MirrorFaultKind::Diverged { offset }, detail))
+    }
+
+    /// The offsets among which some record has no successor, if any has none.
+    pub(super) fn unexplained(&self) -> Option<OffsetRange> {
+        (!self.keys.is_empty()).then(|| self.missing.clone())
     }
 }
 
 fn for_each_keyed(batch: &RecordBatch<'_>, mut visit: impl FnMut(&[u8], &Record<'_>)) -> Result<(), MirrorFault> {
-    if batch.attributes.is_control() || batch.record_count == 0 {
+    if batch.record_count == 0 {
         return Ok(());
     }
     let corrupt =

@@ -1,10 +1,12 @@
 use proptest::prelude::*;
 use protocol::{
-    records::{BatchBuilder, Compression, RecordBatch, batch::MAGIC_AT, next_batch},
-    types::Timestamp,
+    records::{BatchBuilder, Compression, ControlRecordType, RecordBatch, batch::MAGIC_AT, next_batch},
+    types::{ProducerEpoch, ProducerId, Timestamp},
 };
 
 use super::*;
+
+mod vendors;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -179,6 +181,7 @@ impl World {
                 Need::Query(Query::Probe { offset, .. } | Query::Alone { offset }) | Need::Fetch(offset) => {
                     self.fetch(offset);
                 }
+                Need::Query(Query::Repair { .. }) => panic!("a copier needs no repair"),
                 Need::Refresh => self.append(&self.copier.refresh()),
                 Need::Nothing => assert!(self.copier.due(self.now).is_some(), "it would sleep forever"),
             }
@@ -446,6 +449,7 @@ fn a_key_whose_tombstone_may_have_expired_is_no_divergence() {
         let mut world = World::new(Mode::Copy, keyed(&records[..2], |_| true), keyed(&records, |at| at % 3 == 0));
         (world.local.tombstone_retention, world.local.idle) = (Some(retention), idle);
         assert_eq!(world.run(), expected);
+        assert_eq!(world.copier.take_unverified(), expected.is_none().then_some(Offset(1)..Offset(2)));
     }
 }
 
@@ -472,5 +476,61 @@ proptest! {
         let mut world = World::new(Mode::Copy, keyed(&records[..copied], |_| true), source).compacted();
         prop_assert_eq!(world.run(), None);
         prop_assert_eq!(world.ours.end, world.source.end);
+    }
+}
+
+/// Replaces the batch at `offset` with a transaction of one record, and the next with its marker.
+fn with_transaction(mut log: Log, offset: usize, key: u8, end: ControlRecordType) -> Log {
+    let builder = |offset| {
+        let builder = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset as i64));
+        builder.producer(ProducerId(7), ProducerEpoch(0), 0).transactional()
+    };
+    let (mut data, mut marker) = (builder(offset), builder(offset + 1).control());
+    data.append(Timestamp(0), Some(&[key]), Some(b"value"), &[]);
+    marker.append_control(Timestamp(0), end, &[0; 6]);
+    log.batches.splice(offset..offset + 2, [data.build(), marker.build()]);
+    log
+}
+
+/// A source that has lost everything after offset 0, and has compacted away what took offsets 1 to `count`.
+fn replaced(count: usize) -> Log {
+    let records = Vec::from_iter([(1, false)].into_iter().chain(vec![(2, false); count + 1]));
+    keyed(&records, |offset| !has_successor(&records, offset))
+}
+
+#[test]
+fn a_lost_transaction_is_found_if_it_was_committed() {
+    for (end, expected) in [(ControlRecordType::Commit, Some(diverged(1))), (ControlRecordType::Abort, None)] {
+        let ours = with_transaction(keyed(&[(1, false); 3], |_| true), 1, 3, end);
+        assert_eq!(World::new(Mode::Copy, ours, replaced(2)).compacted().run(), expected);
+    }
+}
+
+#[test]
+fn a_loss_is_found_although_the_keys_of_the_last_batches_have_successors() {
+    let ours = Vec::from_iter([(1, false), (3, false)].into_iter().chain([(2, false); 20]));
+    World::new(Mode::Copy, keyed(&ours, |_| true), replaced(21)).compacted().fails(diverged(1));
+}
+
+#[test]
+fn a_young_tombstone_that_the_source_lacks_is_a_suspicion() {
+    for (horizon, expected) in [(-1, Some(Offset(1)..Offset(2))), (0, None)] {
+        let mut world = World::new(Mode::Copy, keyed(&[(1, false), (1, true)], |_| true), replaced(1)).compacted();
+        world.local.tombstone_horizon = Timestamp(horizon);
+        assert_eq!((world.run(), world.copier.take_unverified()), (None, expected));
+    }
+}
+
+#[test]
+fn a_new_leader_does_not_forget_what_an_earlier_one_found() {
+    let source = Log::of(&[2, 2, 2]).starting_at(Offset(4));
+    for (findings, expected) in [
+        ((false, false), None),
+        ((true, false), Some(diverged(0))),
+        ((false, true), Some(MirrorFaultKind::MissedCompaction)),
+    ] {
+        let mut world = World::new(Mode::Copy, Log::of(&[2]).and(&[2], 1), source.clone());
+        world.copier.inherit(findings.0, findings.1);
+        assert_eq!(world.resume(), expected);
     }
 }

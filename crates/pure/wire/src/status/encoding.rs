@@ -86,11 +86,12 @@ structs! {
     MirrorTopicStatus { 0: topic, 1: partitions }
     MirrorPartitionStatus {
         0: partition, 1: revision, 2: is_settled, 3: destination_offset, 4: source_offset, 5: last_source_offset,
-        6: source_age_ms, 7: source_unchanged_ms, 8: lag_ms, 9: open_transactions, 10: fault,
+        6: source_age_ms, 7: source_unchanged_ms, 8: lag_ms, 9: open_transactions, 10: fault, 11: stable_offsets,
+        12: has_holes, 13: skipped, 14: unverified,
     }
     MirrorFault { 0: kind, 1: detail }
-    SyncStatus { 0: task, 1: last_success_age_ms, 2: faults }
-    SyncFault { 0: resource, 1: fault }
+    SyncStatus { 0: task, 1: last_success_age_ms, 2: faults, 3: notes, 4: last_round_age_ms }
+    Omission { 0: resource, 1: fault, 2: topic, 3: duration_ms }
 }
 
 enums! {
@@ -115,7 +116,7 @@ enums! {
         3: Deleted { 0: open_from },
         4: Inaccessible,
     }
-    RepairState { 1: Repairing, 2: Waiting { 0: brokers, 1: remote_store }, 3: NeedsSpace, 4: Lost }
+    RepairState { 1: Repairing, 2: Waiting { 0: brokers, 1: remote_store }, 3: NeedsSpace, 4: Lost, 5: AwaitsMirror }
     ConnectStage { 1: Tls, 2: Authentication, 3: Network }
     ConnectCause { 1: HostnameMismatch, 2: Kerberos, 3: OAuthToken }
     FailedOperation {
@@ -142,6 +143,14 @@ enums! {
         11: SourceIsMirror,
         12: TopicExists,
         13: Destination,
+        14: Rejected,
+        15: Unmatched,
+        16: Hidden,
+        17: Skipped,
+        18: Unverified,
+        19: Differs,
+        20: Pending,
+        21: Released,
     }
     SyncTask { 1: Topics, 2: Acls, 3: Offsets }
 }

@@ -1,7 +1,7 @@
 //! What a broker knows about the mirror partitions that it leads, and about the metadata that it copies.
 
 use super::Bounded;
-use crate::types::Offset;
+use crate::types::{Offset, OffsetRange};
 
 /// One mirror, as one broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,9 +45,17 @@ pub struct MirrorPartitionStatus {
     pub open_transactions: usize,
     /// Why the partition is not being copied.
     pub fault: Option<MirrorFault>,
+    /// From the log start offset here to the last stable offset.
+    pub stable_offsets: Option<OffsetRange>,
+    /// Whether the log here has corrupt or missing records.
+    pub has_holes: Option<bool>,
+    /// Offsets that the source deleted before they were copied. Reported until the topic's state records them.
+    pub skipped: Option<OffsetRange>,
+    /// Likewise for records that only this cluster has, although compaction may not be the reason.
+    pub unverified: Option<OffsetRange>,
 }
 
-/// Why a partition or a recurring task makes no progress.
+/// Why something is not copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorFault {
     pub kind: MirrorFaultKind,
@@ -64,9 +72,8 @@ pub enum MirrorFaultKind {
     /// The source's ACLs deny the request.
     Authorization,
     /// The logs differ from `offset` on, or the source's log ends there.
-    Diverged {
-        offset: Offset,
-    },
+    Diverged { offset: Offset },
+    /// The source no longer has the topic, so the copy is an orphan.
     TopicDeleted,
     /// The source's topic has another ID.
     TopicRecreated,
@@ -82,17 +89,72 @@ pub enum MirrorFaultKind {
     SourceIsMirror,
     /// A topic with that name exists here, and does not belong to the mirror.
     TopicExists,
-    /// This cluster cannot take the data: too few in-sync replicas, a full disk, or a rejected request.
+    /// This cluster cannot take the data at the moment, for example because too few replicas are in sync.
     Destination,
+    /// This cluster's policies or limits do not allow the change.
+    Rejected,
+    /// A pattern selects nothing at the source.
+    Unmatched,
+    /// The source's ACLs may hide some of what a pattern selects.
+    Hidden,
+    /// The source deleted records before they were copied.
+    Skipped,
+    /// The copy may differ from the source, but there is no proof.
+    Unverified,
+    /// This cluster deliberately keeps something other than the source has.
+    Differs,
+    /// Committed offsets wait for records or for a transaction.
+    Pending,
+    /// A partial stop has released the topic's name, but has not stopped it.
+    Released,
     /// Reported by a newer release.
     Unknown,
 }
 
+/// What a [`MirrorFault`] means for an operator, the least serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Impact {
+    /// It is listed, and a planned stop proceeds.
+    Note,
+    /// It is part of normal operation, and a planned stop waits for it.
+    Delay,
+    /// It is a failure that a retry may fix, so a planned stop waits too.
+    Retry,
+    /// It persists until an operator acts, so a planned stop is rejected.
+    Blocker,
+}
+
 impl MirrorFaultKind {
-    /// Whether the fault persists until an operator acts, so that the partition is shown as `FAILED`.
+    #[must_use]
+    pub fn impact(self) -> Impact {
+        match self {
+            Self::TopicDeleted
+            | Self::Unmatched
+            | Self::Hidden
+            | Self::Skipped
+            | Self::Unverified
+            | Self::Differs
+            | Self::Released => Impact::Note,
+            Self::Pending => Impact::Delay,
+            Self::Unreachable | Self::SourceIsMirror | Self::Destination => Impact::Retry,
+            Self::Authentication
+            | Self::Authorization
+            | Self::Diverged { .. }
+            | Self::TopicRecreated
+            | Self::ClusterChanged
+            | Self::Unsupported
+            | Self::Corrupt
+            | Self::MissedCompaction
+            | Self::TopicExists
+            | Self::Rejected
+            | Self::Unknown => Impact::Blocker,
+        }
+    }
+
+    /// Whether a partition with this fault is shown as `FAILED`.
     #[must_use]
     pub fn needs_operator(self) -> bool {
-        !matches!(self, Self::Unreachable | Self::SourceIsMirror | Self::Destination)
+        self.impact() == Impact::Blocker
     }
 }
 
@@ -102,8 +164,33 @@ pub struct SyncStatus {
     pub task: SyncTask,
     /// The time since the start of the last round that copied everything it could.
     pub last_success_age_ms: Option<u64>,
-    /// What the last round could not copy.
-    pub faults: Bounded<SyncFault>,
+    /// The last round's failures, the most serious first.
+    pub faults: Bounded<Omission>,
+    /// Its other omissions. They have their own list, because earlier releases treat every entry of `faults` as one.
+    pub notes: Option<Bounded<Omission>>,
+    /// The time since the start of the last round that has ended, successfully or not.
+    pub last_round_age_ms: Option<u64>,
+}
+
+impl SyncStatus {
+    /// Everything that the last round did not copy. One entry stands for all that did not fit into a list.
+    pub fn omissions(&self) -> impl Iterator<Item = Omission> {
+        std::iter::once(&self.faults).chain(&self.notes).flat_map(|list| {
+            let rest = list.items.last().filter(|_| list.omitted > 0).map(|last| Omission {
+                fault: MirrorFault { kind: last.fault.kind, detail: format!("{} more", list.omitted) },
+                resource: None,
+                topic: None,
+                duration_ms: last.duration_ms,
+            });
+            list.items.iter().cloned().chain(rest)
+        })
+    }
+
+    /// The time since the start of the round that [`omissions`](Self::omissions) describes.
+    #[must_use]
+    pub fn round_age_ms(&self) -> Option<u64> {
+        self.last_round_age_ms.or(self.last_success_age_ms)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,15 +199,34 @@ pub enum SyncTask {
     Topics,
     /// One broker runs it, if the mirror copies ACLs.
     Acls,
-    /// Committed offsets. Every broker runs it for the groups that it coordinates.
+    /// Committed offsets and group configs. Every broker runs it for the groups that it coordinates.
     Offsets,
     /// Reported by a newer release.
     Unknown,
 }
 
+/// Something that a mirror was asked to copy, and has not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SyncFault {
-    /// The topic or group; `None` if the whole round failed.
+pub struct Omission {
+    /// The topic, group, principal or pattern; `None` if it concerns the whole task.
     pub resource: Option<String>,
     pub fault: MirrorFault,
+    /// Set if it affects the stop of only this topic.
+    pub topic: Option<String>,
+    /// For how long it has lasted.
+    pub duration_ms: Option<u64>,
+}
+
+impl Omission {
+    #[must_use]
+    pub fn impact(&self) -> Impact {
+        self.fault.kind.impact()
+    }
+}
+
+impl std::fmt::Display for Omission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.resource.iter().try_for_each(|resource| write!(f, "{resource}: "))?;
+        f.write_str(&self.fault.detail)
+    }
 }

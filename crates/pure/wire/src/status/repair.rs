@@ -30,6 +30,8 @@ pub enum RepairState {
         brokers: Vec<BrokerId>,
         remote_store: bool,
     },
+    /// Only the source of the topic's mirror may have the records, and it has not provided them.
+    AwaitsMirror,
     /// The repaired segment does not fit on the disk.
     NeedsSpace,
     /// Every source has responded, and none has the records.

@@ -7,6 +7,7 @@ use replica_manager::Partition;
 use crate::{
     history::{Seen, value_of},
     host::{collect_marks, host_of},
+    mirrors::is_application_topic,
     plan::Death,
     world::World,
 };
@@ -57,7 +58,7 @@ impl World {
         let image = node.image();
         let there = image.topics.iter().map(|topic| (topic.name.to_string(), topic.id)).collect();
         self.history.facts.compare_topics(&there, ended)?;
-        for topic in image.topics.iter() {
+        for topic in image.topics.iter().filter(|topic| !is_application_topic(&topic.name)) {
             let overrides = image.configs.topic(&topic.name).map(|set| Overrides::clone(set)).unwrap_or_default();
             let set = overrides.get("max.message.bytes").map(|value| value.to_string());
             let value = set.map_or(Ok(1_048_588), |value| value.parse()).map_err(|error| format!("{error}"))?;

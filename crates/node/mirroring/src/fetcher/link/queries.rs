@@ -1,5 +1,5 @@
-//! The requests with which partitions compare their logs and poll the source's ends. A link has one in flight, for all
-//! partitions that need the same kind.
+//! The requests with which partitions compare and repair their logs, and poll the source's ends. A link has one in
+//! flight, for all partitions that need the same kind.
 
 use std::{mem::discriminant, task::Poll};
 
@@ -10,6 +10,7 @@ use protocol::{
     status::MirrorFault,
     types::{BrokerId, LeaderEpoch, Monotonic, Timestamp, Uuid},
 };
+use replica_manager::MirrorRead;
 use replication::mirror::{Need, Query};
 use server_common::RawResponse;
 
@@ -54,15 +55,14 @@ impl Queries {
         let next = self.next.take().unwrap_or((Uuid::ZERO, 0));
         for &key in self.waiting.range(next..).chain(self.waiting.range(..next)) {
             let slot = shared.slots.get(key);
-            let Some((Need::Query(query), Some(route))) = slot.map(|it| (it.copier.need(shared.now()), it.route))
-            else {
+            let Some((Need::Query(query), Some(route))) = slot.map(|it| (it.need(shared.now()), it.route)) else {
                 done.push(key);
                 continue;
             };
             let size = match query {
                 Query::Start | Query::End | Query::LogEnd | Query::Future => 0,
                 Query::Probe { bytes, .. } => bytes,
-                Query::Alone { .. } => limit.unwrap_or(1),
+                Query::Alone { .. } | Query::Repair { .. } => limit.unwrap_or(1),
             };
             if size > 0 && limit.is_none() || *kind.get_or_insert(discriminant(&query)) != discriminant(&query) {
                 self.next.get_or_insert(key);
@@ -105,7 +105,7 @@ impl Link {
             Query::Start => Some(Timestamp(-2)),
             Query::End | Query::LogEnd => Some(Timestamp(-1)),
             Query::Future => Some(Timestamp(i64::MAX)),
-            Query::Probe { .. } | Query::Alone { .. } => None,
+            Query::Probe { .. } | Query::Alone { .. } | Query::Repair { .. } => None,
         };
         let request = if let Some(timestamp) = timestamp {
             let request = self.topics.list_offsets(asked.iter().map(|(key, (_, epoch))| (*key, *epoch)), timestamp);
@@ -114,11 +114,11 @@ impl Link {
         } else {
             let wanted = asked.iter().filter_map(|(&key, &(query, epoch))| match query {
                 Query::Probe { offset, bytes } => Some((key, epoch, offset, bytes)),
-                Query::Alone { offset } => Some((key, epoch, offset, limit)),
+                Query::Alone { offset } | Query::Repair { offset } => Some((key, epoch, offset, limit)),
                 Query::Start | Query::End | Query::LogEnd | Query::Future => None,
             });
             let request = self.topics.fetch(&wanted.collect::<Vec<_>>(), &[], limit);
-            let max_wait_ms = if matches!(first, Query::Alone { .. }) { ALONE_WAIT_MS } else { 0 };
+            let max_wait_ms = if matches!(first, Query::Probe { .. }) { 0 } else { ALONE_WAIT_MS };
             self.request(FetchRequest { max_wait_ms, ..request }, self.topics.max_fetch_version(), shared)?
         };
         self.queries.pending = Some((request, asked));
@@ -130,13 +130,15 @@ impl Link {
         let polled = self.queries.pending.as_mut().map(|(request, _)| shared.client.poll(request, now, waker));
         let Some(Poll::Ready(raw)) = polled else { return Ok(()) };
         let (raw, (_, mut asked)) = (raw?, self.queries.pending.take().expect("it was polled"));
-        let is_fetch = matches!(asked.values().next(), Some((Query::Probe { .. } | Query::Alone { .. }, _)));
+        let is_fetch = matches!(
+            asked.values().next(),
+            Some((Query::Probe { .. } | Query::Alone { .. } | Query::Repair { .. }, _))
+        );
         // A partition may have moved on since the request. Those that have not will repeat a query that got no
         // response.
         asked.retain(|key, (query, epoch)| {
             shared.slots.change(*key).is_some_and(|slot| {
-                let is_needed =
-                    matches!(query, Query::End | Query::LogEnd) || slot.copier.need(now) == Need::Query(*query);
+                let is_needed = matches!(query, Query::End | Query::LogEnd) || slot.need(now) == Need::Query(*query);
                 is_needed && self.members.contains(key) && slot.route.is_some_and(|route| route.epoch == *epoch)
             })
         });
@@ -170,11 +172,16 @@ impl Link {
             shared.pay(bytes);
             // A quota may have withheld the records, so their absence proves nothing.
             let is_withheld = response.throttle_time_ms > 0 && bytes == 0 && data.error_code == ErrorCode::NONE;
-            if !is_withheld
-                && asked.remove(&key).is_some()
-                && let Some(slot) = shared.slots.change(key)
-                && let Some(append) = take_partition(slot, data, now)
-            {
+            let Some((query, _)) = (!is_withheld).then(|| asked.remove(&key)).flatten() else { continue };
+            let Some(slot) = shared.slots.change(key) else { continue };
+            if let Query::Repair { offset } = query {
+                let read = match data.error_code {
+                    ErrorCode::NONE => MirrorRead::Records(messages::records(data).to_vec()),
+                    ErrorCode::OFFSET_OUT_OF_RANGE => MirrorRead::Deleted,
+                    _ => MirrorRead::Unavailable,
+                };
+                shared.context.replicas.repairs.mirror_reads.complete(&slot.tracked.partition, offset, read);
+            } else if let Some(append) = take_partition(slot, data, now) {
                 slot.append(&append, shared.context);
             }
         }

@@ -1,5 +1,5 @@
 //! Decides which ACLs to create and delete, so that the mirror's principals have the source's ACLs on topics, groups
-//! and transactional IDs.
+//! and transactional IDs. The ACLs of topics that the mirror does not own stay as they are.
 //!
 //! Denials of `User:*` apply to every principal, so they are always created. They are deleted only if the mirror
 //! selects `User:*` itself, because otherwise they may be this cluster's own.
@@ -9,13 +9,15 @@
 use std::sync::Arc;
 
 use metadata::{
-    authorizer::{EVERYONE, Permission, ResourceKind, is_valid_host},
-    mirror::{MirrorConfig, Phase},
+    authorizer::{ANY, EVERYONE, PatternType, Permission, ResourceKind, is_valid_host},
+    mirror::{Expression, MirrorConfig, Phase, TopicState},
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::Str,
 };
+
+use crate::manager::Members;
 
 const KINDS: [ResourceKind; 3] = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
 
@@ -45,6 +47,62 @@ impl Binding<'_> {
     }
 }
 
+/// The resources whose ACLs a mirror copies.
+pub(super) struct Reach<'a> {
+    pub(super) mirror: &'a MirrorConfig,
+    pub(super) members: &'a Members,
+    /// Whether the source's own mirror [decides](super::direction) about ACLs that belong to no single topic.
+    pub(super) yields: bool,
+}
+
+/// How far a mirror is responsible for an ACL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Claim {
+    None,
+    /// Nothing is granted or deleted, but the denial of a topic is created.
+    Denial {
+        has_yielded: bool,
+    },
+    Full,
+}
+
+impl Reach<'_> {
+    fn claim(&self, acl: &Binding<'_>) -> Claim {
+        let shared = if self.yields { Claim::Denial { has_yielded: true } } else { Claim::Full };
+        if acl.resource_type != ResourceKind::Topic.code() {
+            return shared;
+        }
+        let name = acl.resource_name.to_text();
+        if acl.pattern_type != PatternType::Prefixed.code() && name != ANY {
+            return match self.members.get(&*name).map(|member| member.state) {
+                Some(TopicState::Mirroring | TopicState::Paused) => Claim::Full,
+                None if !self.mirror.owns(&name) => Claim::None,
+                _ => shared,
+            };
+        }
+        let prefix = if name == ANY { "" } else { &name };
+        let covers_member =
+            self.members.range(Arc::from(prefix)..).next().is_some_and(|(it, _)| it.starts_with(prefix));
+        let may_cover = |it: &Expression| it.prefix().starts_with(prefix) || prefix.starts_with(&it.prefix());
+        match () {
+            () if covers_member || self.mirror.owns(prefix) || self.mirror.owns(&format!("{prefix}x")) => shared,
+            () if self.mirror.topics_released.contains(&format!("{prefix}x")) && !prefix.is_empty() => Claim::None,
+            () if self.mirror.topics_include.iter().any(may_cover) => Claim::Denial { has_yielded: false },
+            () => Claim::None,
+        }
+    }
+
+    /// Without a denial, a grant on one of the mirror's topics would allow more here than at the source.
+    fn creates_denial(&self, acl: &Binding<'_>) -> bool {
+        acl.is_denial()
+            && match self.claim(acl) {
+                Claim::None => false,
+                Claim::Denial { .. } => acl.resource_type == ResourceKind::Topic.code(),
+                Claim::Full => true,
+            }
+    }
+}
+
 /// Applied in this order, no intermediate state allows what both the old and the new ACLs deny.
 #[derive(Debug, Default)]
 pub(super) struct Plan<'a> {
@@ -54,14 +112,17 @@ pub(super) struct Plan<'a> {
     pub(super) old_denials: Vec<Binding<'a>>,
     /// The principals whose ACLs differ but stay unchanged, each with another mirror that selects it.
     pub(super) contested: SortedMap<String, Arc<str>>,
+    /// Whether ACLs differ that are left to the source's own mirror.
+    pub(super) has_yielded: bool,
 }
 
 pub(super) fn plan<'a>(
-    mirror: &MirrorConfig,
+    reach: &Reach<'_>,
     mirrors: &[Arc<MirrorConfig>],
     source: impl Iterator<Item = Binding<'a>>,
     local: impl Iterator<Item = Binding<'a>>,
 ) -> Plan<'a> {
+    let mirror = reach.mirror;
     let is_copied = |acl: &Binding<'_>| KINDS.iter().any(|kind| kind.code() == acl.resource_type);
     let (source, local): (SortedSet<_>, SortedSet<_>) =
         (source.filter(is_copied).collect(), local.filter(is_copied).collect());
@@ -74,6 +135,11 @@ pub(super) fn plan<'a>(
         if !mirror.acl_principals.matches(&principal) {
             return false;
         }
+        let claim = reach.claim(acl);
+        if claim != Claim::Full && (is_deletion || !reach.creates_denial(acl)) {
+            plan.has_yielded |= claim == Claim::Denial { has_yielded: true };
+            return false;
+        }
         let rival = others.iter().find(|other| {
             let may_recreate = is_deletion && acl.is_denial() && other.acl_principals.matches(EVERYONE);
             may_recreate || acl.denies_everyone() || other.acl_principals.matches(&principal)
@@ -81,7 +147,7 @@ pub(super) fn plan<'a>(
         plan.contested.extend(rival.map(|other| (principal.into_owned(), Arc::clone(&other.name))));
         rival.is_none()
     };
-    let is_required = |acl: &Binding<'_>| acl.denies_everyone() || creates_all_denials && acl.is_denial();
+    let is_required = |acl: &Binding<'_>| (acl.denies_everyone() || creates_all_denials) && reach.creates_denial(acl);
     // Older clusters store invalid hosts. These match no client, and our controller would reject them.
     let new = source.difference(&local).filter(|acl| is_valid_host(&acl.host.to_text()));
     let new = new.filter(|acl| is_required(acl) || owns(acl, false));
@@ -93,10 +159,17 @@ pub(super) fn plan<'a>(
 
 #[cfg(test)]
 mod tests {
+    use metadata::mirror::TopicMirror;
+
     use super::*;
 
     fn mirror(name: &str, principals: &str, phase: &str) -> Arc<MirrorConfig> {
-        let values = [("bootstrap.servers", "a:1"), ("acls.principals", principals), ("phase", phase)];
+        let values = [
+            ("bootstrap.servers", "a:1"),
+            ("topics.include", r"t,shop\..*"),
+            ("acls.principals", principals),
+            ("phase", phase),
+        ];
         Arc::new(
             MirrorConfig::new(name, &values.map(|(key, value)| (key.to_owned(), value.to_owned())).into()).unwrap(),
         )
@@ -117,7 +190,12 @@ mod tests {
 
     /// The principals of the four steps, and the contested ones.
     fn steps(mirrors: &[Arc<MirrorConfig>], source: &str, local: &str) -> String {
-        let plan = plan(&mirrors[0], mirrors, acls(source), acls(local));
+        let plan = plan(
+            &Reach { mirror: &mirrors[0], members: &Members::new(), yields: false },
+            mirrors,
+            acls(source),
+            acls(local),
+        );
         let steps = [plan.new_denials, plan.new_grants, plan.old_grants, plan.old_denials];
         let steps = steps.map(|acls| acls.iter().map(|acl| acl.principal.to_string()).collect::<String>());
         format!("{}|{}", steps.join("|"), plan.contested.into_keys().collect::<String>()).replace("User:", "")
@@ -147,8 +225,45 @@ mod tests {
     fn ranges_are_copied_but_invalid_hosts_are_not() {
         let hosts = acls("-a -b").zip(["10.0.0.0/8", "localhost/8"]);
         let source = hosts.map(|(acl, host)| Binding { host: host.into(), ..acl }).collect::<Vec<_>>();
-        let plan = plan(&mirror("dr", "User:.*", "active"), &[], source.iter().cloned(), acls(""));
+        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members: &Members::new(), yields: false };
+        let plan = plan(&reach, &[], source.iter().cloned(), acls(""));
         assert_eq!(plan.new_denials, source[..1]);
+    }
+
+    /// Which of a grant and a denial on a resource are created, and which are deleted.
+    fn changes(kind: ResourceKind, name: &'static str, yields: bool) -> [usize; 4] {
+        let pattern_type = if name.ends_with('.') { PatternType::Prefixed } else { PatternType::Literal }.code();
+        let on = |text| {
+            acls(text).map(move |acl| Binding {
+                resource_type: kind.code(),
+                resource_name: name.into(),
+                pattern_type,
+                ..acl
+            })
+        };
+        let members = [("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
+        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members: &members, yields };
+        let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
+        [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
+    }
+
+    #[test]
+    fn only_the_acls_of_owned_topics_change_and_shared_ones_flow_one_way() {
+        use ResourceKind::{Group, Topic};
+        const ALL: [usize; 4] = [1; 4];
+        const DENIAL: [usize; 4] = [0, 1, 0, 0];
+        const NONE: [usize; 4] = [0; 4];
+        for (kind, name, expected) in [
+            (Topic, "t", [ALL, ALL]),
+            (Topic, "own", [NONE, NONE]),
+            (Topic, "own.", [NONE, NONE]),
+            (Topic, "shop.later", [ALL, DENIAL]),
+            (Topic, "shop.", [ALL, DENIAL]),
+            (Topic, "*", [ALL, DENIAL]),
+            (Group, "g", [ALL, NONE]),
+        ] {
+            assert_eq!([false, true].map(|yields| changes(kind, name, yields)), expected, "{name}");
+        }
     }
 
     #[test]

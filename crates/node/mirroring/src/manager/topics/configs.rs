@@ -26,10 +26,52 @@ const LOCAL_RETENTION: [(&str, &str); 2] =
 /// A local retention that equals the total one.
 const SAME_AS_TOTAL: i64 = -2;
 
+/// Redpanda's names for the configs of tiered storage.
+const SYNONYMS: [(&str, &str); 3] = [
+    ("redpanda.remote.write", TIERED),
+    ("retention.local.target.bytes", "local.retention.bytes"),
+    ("retention.local.target.ms", "local.retention.ms"),
+];
+
+/// Copied only where they differ from the default, because a controller of an earlier release would reject them.
+const SINCE_KAFKA_4_4: [&str; 2] = ["errors.deadletterqueue.group.enable", "max.decompressed.message.bytes"];
+
+/// The limits that have no value for "unlimited" here, and that other products disable with -1.
+const DISABLED_BY_MINUS_ONE: [&str; 9] = [
+    "delete.retention.ms",
+    "flush.messages",
+    "flush.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "segment.bytes",
+    "segment.ms",
+];
+
 /// The configs to request from the source.
 pub(super) fn source_keys() -> impl Iterator<Item = &'static str> {
-    let others = [TIMESTAMP_DIFFERENCE, TIERED, TOPIC_CONFIG];
-    COPIED_CONFIGS.iter().copied().chain(others).chain(LOCAL_RETENTION.map(|(local, _)| local))
+    let others = [TIMESTAMP_DIFFERENCE, TIERED, TOPIC_CONFIG, "min.insync.replicas"].into_iter().chain(SINCE_KAFKA_4_4);
+    let tiering = LOCAL_RETENTION.map(|(local, _)| local).into_iter().chain(SYNONYMS.map(|(other, _)| other));
+    COPIED_CONFIGS.iter().copied().chain(others).chain(tiering)
+}
+
+/// The configs of a new topic. `own` are the mirror's `topic.configs`.
+pub(super) fn initial(source: &Configs, own: &Configs, has_store: bool) -> Result<Configs, MirrorFault> {
+    let mut source = source.clone();
+    for (other, key) in SYNONYMS {
+        if let Some(value) = source.get(other).cloned() {
+            source.entry(key.to_owned()).or_insert(value);
+        }
+    }
+    // Tiering has to fit the topic's cleanup policy and retention, whoever asks for it.
+    let is_tiering = |key: &str| key == TIERED || LOCAL_RETENTION.iter().any(|(local, _)| *local == key);
+    let (tiering, others): (Vec<_>, Vec<_>) = own.clone().into_iter().partition(|(key, _)| is_tiering(key));
+    source.extend(tiering);
+    // Without a store, the controller's rejection tells the operator why the mirror's setting cannot work.
+    let mut configs = changes(&source, &Configs::new(), has_store || own.contains_key(TIERED))?;
+    configs.extend(others);
+    Ok(configs)
 }
 
 /// The values that a topic with the dynamic configs `current` needs in order to match `source`.
@@ -42,6 +84,11 @@ pub(super) fn changes(source: &Configs, current: &Configs, has_store: bool) -> R
     wanted.extend(COPIED_CONFIGS.iter().filter_map(|key| Some(((*key).to_owned(), copied(key)?))));
     if let Some(key) = REQUIRED.into_iter().find(|key| !wanted.contains_key(*key)) {
         return Err(fault(MirrorFaultKind::Unsupported, format!("the source reports no valid value for {key}")));
+    }
+    for key in SINCE_KAFKA_4_4 {
+        let default = table::find(ResourceType::Topic, key).and_then(|def| def.default);
+        let value = copied(key).filter(|value| current.contains_key(key) || default != Some(value));
+        wanted.extend(value.map(|value| (key.to_owned(), value)));
     }
     for key in TIMESTAMP_LIMITS {
         if number(&wanted, key).is_none_or(|limit| limit == i64::MAX) {
@@ -79,7 +126,10 @@ fn accepted(key: &str, text: &str) -> Option<String> {
         _ => return value::parse(def, text).ok().map(|value| value.to_string()),
     };
     let min = if let Valid::AtLeast(least) = def.valid { least } else { min };
-    Some(text.trim().parse::<i128>().ok()?.clamp(min.into(), max.into()).to_string())
+    Some(match text.trim().parse::<i128>().ok()? {
+        -1 if DISABLED_BY_MINUS_ONE.contains(&key) => max.to_string(),
+        number => number.clamp(min.into(), max.into()).to_string(),
+    })
 }
 
 #[cfg(test)]
@@ -101,6 +151,10 @@ pub(super) mod tests {
         for (key, source, expected) in [
             ("segment.bytes", "14", "1048576"),
             ("retention.ms", "-5", "-1"),
+            ("delete.retention.ms", "-1", max),
+            ("segment.ms", "-1", max),
+            ("min.compaction.lag.ms", "-1", "0"),
+            ("errors.deadletterqueue.group.enable", "true", "true"),
             ("flush.messages", "0", "1"),
             ("flush.ms", "18446744073709551615", max),
             ("max.message.bytes", "4294967295", "2147483647"),
@@ -113,6 +167,20 @@ pub(super) mod tests {
         assert_eq!(limits(&[(TIMESTAMP_DIFFERENCE, max)]), [max, max], "Kafka 2.1");
         assert_eq!(limits(&[(TIMESTAMP_DIFFERENCE, "7"), (after, "3"), (before, max)]), ["3", "7"], "Kafka 3.9");
         assert!(!changed(&[("min.insync.replicas", "3")], &[], false).contains_key("min.insync.replicas"));
+    }
+
+    #[test]
+    fn a_new_topic_is_tiered_if_redpanda_or_the_mirror_says_so() {
+        let tiering = |policy, source: &[(&str, &str)], own: &[(&str, &str)]| {
+            let source = configs(&[&[("cleanup.policy", policy), ("retention.ms", "100")], source].concat());
+            let initial = initial(&source, &configs(own), true).unwrap();
+            initial.contains_key(TIERED).then(|| initial["local.retention.ms"].clone())
+        };
+        let redpanda = [("redpanda.remote.write", "true"), ("retention.local.target.ms", "7")];
+        assert_eq!(tiering("delete", &redpanda, &[]).as_deref(), Some("7"));
+        let own = [(TIERED, "true"), ("local.retention.ms", "9")];
+        assert_eq!(tiering("delete", &[], &own).as_deref(), Some("9"));
+        assert_eq!(tiering("compact", &[], &own), None);
     }
 
     #[test]

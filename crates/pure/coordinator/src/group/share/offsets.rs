@@ -26,7 +26,7 @@ use protocol::{
 use super::{Refusal, look_again, records};
 use crate::{
     group::{
-        Change, ClusterMetadata, GroupCoordinator, Outcome, Response, sent,
+        Change, ClusterMetadata, GroupCoordinator, MirroredOffset, Outcome, Response, sent,
         state::{
             ShareGroup,
             share::{Topics, Tracked},
@@ -78,6 +78,8 @@ pub enum ShareBody<'a> {
     Partitions,
     /// Set where delivery starts. Only for groups without members.
     Alter(&'a [AlterShareGroupOffsetsRequestTopic<'a>]),
+    /// The same for a mirror, with the start offsets of one topic. Only if no member subscribes to it.
+    Mirror(&'a MirroredOffset, &'a AlterShareGroupOffsetsRequestTopic<'a>),
     /// Forget what the group has read of these topics. Only for groups without members.
     Delete(&'a [Str<'a>]),
     /// Forget everything that the group has read, because it will be deleted. Does nothing for groups of other types.
@@ -91,20 +93,8 @@ pub enum ShareResponse {
     Noted(ErrorCode),
     /// These partitions have a state.
     Partitions(Topics),
-    /// Initialize these partitions next. If that succeeds, the client gets `response`.
-    Alter {
-        /// Fences leaders that have read an earlier state.
-        state_epoch: i32,
-        /// The partitions, each with the offset at which delivery starts.
-        starts: Vec<(Uuid, i32, Offset)>,
-        /// The remaining partitions of topics that are new to the group, with a start offset of -1. If they were
-        /// initialized later, they would be mistaken for added partitions and start at 0.
-        others: Vec<(Uuid, i32, Offset)>,
-        /// The topics that are new to the group. For the same reason, each succeeds or fails as a whole.
-        new_topics: SortedSet<Uuid>,
-        /// For the client.
-        response: Vec<AlterShareGroupOffsetsResponseTopic<'static>>,
-    },
+    /// Initialize these partitions next.
+    Alter(Alteration),
     /// Delete the state of these partitions next.
     Delete {
         /// The partitions.
@@ -114,6 +104,22 @@ pub enum ShareResponse {
     },
     /// The whole request is refused.
     Refused(ErrorCode, &'static str),
+}
+
+/// A change of start offsets that has begun.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Alteration {
+    /// Fences leaders that have read an earlier state.
+    pub state_epoch: i32,
+    /// The partitions, each with the offset at which delivery starts.
+    pub starts: Vec<(Uuid, i32, Offset)>,
+    /// The remaining partitions of topics that are new to the group, with a start offset of -1. If they were
+    /// initialized later, they would be mistaken for added partitions and start at 0.
+    pub others: Vec<(Uuid, i32, Offset)>,
+    /// The topics that are new to the group. For the same reason, each succeeds or fails as a whole.
+    pub new_topics: SortedSet<Uuid>,
+    /// For the client, if all of it succeeds.
+    pub response: Vec<AlterShareGroupOffsetsResponseTopic<'static>>,
 }
 
 impl ShareResponse {
@@ -187,7 +193,7 @@ impl GroupCoordinator {
         }
         let new_group = ShareGroup::default();
         let group = match (group, body) {
-            (Ok(None), ShareBody::Alter(_)) => Ok(&new_group),
+            (Ok(None), ShareBody::Alter(_) | ShareBody::Mirror(..)) => Ok(&new_group),
             (Ok(None), ShareBody::Partitions) => {
                 return Outcome::answer(token, Response::Share(ShareResponse::Partitions(Topics::new())));
             }
@@ -200,10 +206,8 @@ impl GroupCoordinator {
                 return Outcome::answer(token, Response::Share(refused));
             }
         };
-        let is_admin = matches!(body, ShareBody::Alter(_) | ShareBody::Delete(_) | ShareBody::DeleteAll);
-        if is_admin && !group.is_empty() {
-            let refused = ShareResponse::Refused(ErrorCode::NON_EMPTY_GROUP, ErrorCode::NON_EMPTY_GROUP.message());
-            return Outcome::answer(token, Response::Share(refused));
+        if let Some(error) = self.obstacle(group, body) {
+            return Outcome::answer(token, Response::Share(ShareResponse::Refused(error, error.message())));
         }
         let before = group.tracked.clone().unwrap_or_default();
         let mut tracked = before.clone();
@@ -224,6 +228,7 @@ impl GroupCoordinator {
                 ShareResponse::Noted(ErrorCode::NONE)
             }
             ShareBody::Alter(asked) => alter(group, asked, topics, &mut tracked),
+            ShareBody::Mirror(_, asked) => alter(group, std::slice::from_ref(*asked), topics, &mut tracked),
             ShareBody::Delete(names) => delete(names, topics, &mut tracked),
             ShareBody::DeleteAll => {
                 let known = before.initialized.iter().chain(&before.initializing);
@@ -238,13 +243,30 @@ impl GroupCoordinator {
         let mut outcome = Outcome::answer(token, Response::Share(response));
         if tracked != before {
             outcome.records.push(records::tracked(&id, &tracked));
-            if matches!(body, ShareBody::Alter(_)) {
+            if matches!(body, ShareBody::Alter(_) | ShareBody::Mirror(..)) {
                 // The caller reports no result if its client goes away.
                 outcome.changes.push(look_again(&id, now, self.config.share_retry_ms.max(ALTER_MS)));
             }
             outcome.changes.push(Change::ShareSettled(id, None));
         }
         outcome
+    }
+
+    /// Why offsets cannot be changed now.
+    fn obstacle(&self, group: &ShareGroup, body: &ShareBody<'_>) -> Option<ErrorCode> {
+        match body {
+            ShareBody::Alter(_) | ShareBody::Delete(_) | ShareBody::DeleteAll => {
+                (!group.is_empty()).then_some(ErrorCode::NON_EMPTY_GROUP)
+            }
+            ShareBody::Mirror(source, _) if !source.is_current(&*self.metadata.now()) => {
+                Some(ErrorCode::INVALID_UPDATE_VERSION)
+            }
+            ShareBody::Mirror(source, _) => {
+                let is_subscribed = group.members.values().any(|member| member.topics.contains(&source.topic));
+                is_subscribed.then_some(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)
+            }
+            ShareBody::Initialized { .. } | ShareBody::Deleted(_) | ShareBody::Partitions => None,
+        }
     }
 
     /// Whether no partition of the group has a state, or will get one.
@@ -314,7 +336,7 @@ fn alter(
     }
     records::add(&mut tracked.initializing, &new);
     tracked.deleting.retain(|id, _| !new.contains_key(id));
-    ShareResponse::Alter { state_epoch: group.epoch(), starts, others, new_topics, response }
+    ShareResponse::Alter(Alteration { state_epoch: group.epoch(), starts, others, new_topics, response })
 }
 
 fn delete(names: &[Str<'_>], topics: &dyn ClusterMetadata, tracked: &mut Tracked) -> ShareResponse {

@@ -10,23 +10,26 @@ fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
         group: "g".into(),
         topic: "t1".into(),
         partition: 0,
-        offset: Offset(offset),
+        offset: Some(Offset(offset)),
+        safe: Offset(offset),
         metadata: "m".into(),
         topic_id: topic_id(1),
         high_watermark: Offset(high_watermark),
         revision: 1,
+        truncated_in: None,
         replaces_before: None,
     }
 }
 
 fn skipped(bench: &mut Bench, source: MirroredOffset) -> Option<NotMirrored> {
     let Response::MirrorOffsets(Ok(skipped)) = bench.ask(0, Body::MirrorOffsets(&[source])) else { panic!() };
-    skipped.first().map(|(_, reason)| *reason)
+    skipped.first().map(|(.., reason)| *reason)
 }
 
 /// Returns the group's offset after the copy.
 fn copy(bench: &mut Bench, offset: i64, high_watermark: i64) -> i64 {
-    assert_eq!(skipped(bench, source(offset, high_watermark)), None);
+    let reason = skipped(bench, source(offset, high_watermark));
+    assert!(matches!(reason, None | Some(NotMirrored::Subscribed | NotMirrored::CommittedHere)), "{reason:?}");
     bench.fetch("t1").0
 }
 
@@ -73,6 +76,7 @@ fn a_commit_here_yields_only_to_a_change_at_the_source() {
 #[test]
 fn a_copy_passes_a_commit_here_once_the_records_are_here() {
     let mut bench = Bench::new();
+    copy(&mut bench, 20, 40);
     commit(&mut bench, 50);
     assert_eq!([40, 60, 99].map(|end| copy(&mut bench, 70, end)), [50, 60, 70]);
 }
@@ -92,7 +96,8 @@ fn a_failback_replaces_only_earlier_commits() {
 fn a_group_with_members_is_left_alone_until_they_leave() {
     let mut bench = Bench::new();
     let member = bench.stable_group(1).remove(0).member_id.to_string();
-    assert_eq!(copy(&mut bench, 20, 99), -1);
+    assert_eq!(skipped(&mut bench, source(20, 99)), Some(NotMirrored::Subscribed));
+    assert_eq!(bench.fetch("t1").0, -1);
     bench.leave(&[(&member, None)]);
     assert_eq!(copy(&mut bench, 20, 99), 20);
 }
@@ -125,4 +130,40 @@ fn a_copy_does_not_expire_while_the_source_has_the_offset() {
     }
     bench.pass_ms(10_000);
     assert_eq!(bench.fetch("t1").0, -1);
+}
+
+#[test]
+fn a_copy_stays_between_the_safe_offset_and_the_sources() {
+    let mut bench = Bench::new();
+    let copies = [(20, 3), (30, 20), (40, 3), (10, 3)].map(|(offset, safe)| {
+        assert_eq!(skipped(&mut bench, MirroredOffset { safe: Offset(safe), ..source(offset, 99) }), None);
+        bench.fetch("t1").0
+    });
+    assert_eq!(copies, [3, 20, 20, 10]);
+}
+
+#[test]
+fn only_a_copy_is_deleted_with_the_sources_offset() {
+    let mut bench = Bench::new();
+    let deleted = || MirroredOffset { offset: None, ..source(0, 99) };
+    let copies = |bench: &mut Bench| bench.ask(0, Body::MirroredOffsets(&["t1".into()]));
+    copy(&mut bench, 15, 99);
+    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(vec![("g".into(), "t1".into(), 0)])));
+    assert_eq!((skipped(&mut bench, deleted()), bench.fetch("t1").0), (None, -1));
+    commit(&mut bench, 7);
+    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(Vec::new())));
+    assert_eq!((skipped(&mut bench, deleted()), bench.fetch("t1").0), (None, 7));
+}
+
+#[test]
+fn a_reset_here_survives_a_failover_and_is_listed() {
+    let mut bench = Bench::new();
+    copy(&mut bench, 18, 99);
+    commit(&mut bench, 2);
+    bench.restart();
+    for _ in 0..2 {
+        assert_eq!((skipped(&mut bench, source(18, 99)), bench.fetch("t1").0), (Some(NotMirrored::CommittedHere), 2));
+    }
+    let truncated = MirroredOffset { truncated_in: Some(protocol::types::LeaderEpoch(3)), ..source(18, 99) };
+    assert_eq!((skipped(&mut bench, truncated), bench.fetch("t1").0), (None, 18));
 }

@@ -64,6 +64,11 @@ fn is_valid_name(name: &str) -> bool {
 }
 
 fn check_mirror(name: &str, before: &Overrides, changes: &Changes<'_>) -> Result<Option<MirrorConfig>, String> {
+    if changes.iter().any(|(key, value)| value.is_some_and(|value| is_aws_iam(key, value))) {
+        return Err("IAM authentication of Amazon MSK is not supported; use its SCRAM or mutual TLS listener, or \
+                    MirrorMaker 2 for MSK Serverless"
+            .to_owned());
+    }
     let mut after = before.clone();
     for (&key, &value) in changes.iter() {
         match value {
@@ -105,6 +110,11 @@ fn check_mirror(name: &str, before: &Overrides, changes: &Changes<'_>) -> Result
         SourceSecurity::read(&config.security, &Jvm::default()).map_err(|error| error.to_string())?;
     }
     Ok(Some(config))
+}
+
+fn is_aws_iam(key: &str, value: &str) -> bool {
+    key == "sasl.mechanism" && value.trim().eq_ignore_ascii_case("AWS_MSK_IAM")
+        || key.starts_with("sasl.") && value.contains("software.amazon.msk.auth.iam.")
 }
 
 fn check_value(key: &str, text: &str) -> Result<(), String> {

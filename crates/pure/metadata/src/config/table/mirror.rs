@@ -21,10 +21,14 @@ configs! { pub(super) static OWN, Milena:
         "The security protocol for connections to the source.";
     "source.cluster.id", String, none, NonEmpty, ClusterWide, Works,
         "The ID of the source cluster. It is recorded at the first contact and cannot change.";
+    "topic.configs", String, "", Any, ClusterWide, Works,
+        "Configs for the topics that the mirror creates, as a list of `KEY=VALUE`, such as tiered storage.";
     "topics.exclude", String, "", Any, ClusterWide, Works,
         "Regular expressions for topics that the mirror skips although `topics.include` matches them.";
     "topics.include", String, "", Any, ClusterWide, Works,
         "Regular expressions for the topics that the mirror copies.";
+    "topics.released", String, "", Any, ClusterWide, Works,
+        "The topic names that `mirror stop --topics` has handed over to this cluster. Managed by `milena mirror`.";
 }
 
 /// The client configs that mean the same as the broker configs with these names.

@@ -153,7 +153,7 @@ fn a_new_topic_starts_mirroring_in_a_mirror_that_runs() {
         ("u", "name=dr,state=MIRRORING,revision=1,truncate=0:0:1", INVALID),
         ("u", "name=ghost,state=MIRRORING,revision=1", INVALID),
         ("u", "name=ended,state=MIRRORING,revision=1", POLICY),
-        ("__u", "name=dr,state=MIRRORING,revision=1", INVALID),
+        ("__remote_log_metadata", "name=dr,state=MIRRORING,revision=1", INVALID),
         ("u", "", OK),
     ] {
         assert_eq!(world.create_mirrored(name, value), expected, "{name} {value}");
@@ -281,7 +281,7 @@ fn invalid_settings_are_rejected_without_showing_a_secret() {
         (vec![("topics.includes", Some("a"))], "unknown setting topics.includes"),
         (vec![("hunter2", Some(""))], "unknown setting"),
         (vec![("sasl.mechanism", Some("PLAIN,password=hunter2"))], "not shown"),
-        (vec![("sasl.mechanism", Some("AWS_MSK_IAM"))], "expected PLAIN"),
+        (vec![("sasl.mechanism", Some("UNKNOWN"))], "expected PLAIN"),
         (vec![("security.protocol", Some("SSL"))], "has no effect"),
         (vec![("sasl.login.callback.handler.class", Some("com.example.Handler"))], "plugins"),
         (vec![(JAAS.0, None)], "is required"),

@@ -1,0 +1,142 @@
+//! Decides which way the ACLs flow that belong to no single topic, while two clusters mirror from each other.
+//!
+//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree.
+
+use std::task::{Poll, ready};
+
+use metadata::{
+    config::ResourceType,
+    mirror::{TOPIC_CONFIG, TopicMirror, TopicState},
+};
+use protocol::{
+    ErrorCode,
+    messages::{
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        metadata::MetadataRequest,
+    },
+    status::MirrorFault,
+    types::Timestamp,
+};
+use server_common::RawResponse;
+
+use crate::{
+    manager::{
+        MirrorContext,
+        controller::BATCH_MAX,
+        requests::{Requests, request_metadata},
+        require_cluster_id,
+        rounds::Scope,
+    },
+    source_client::{Target, decode, rejected},
+};
+
+enum Purpose {
+    Topics,
+    States,
+}
+
+/// Looks for the source's copies of this cluster's topics.
+pub(in crate::manager) struct Survey {
+    requests: Requests<Purpose>,
+    copies: Vec<TopicMirror>,
+}
+
+impl Survey {
+    pub(super) fn new(cx: &MirrorContext<'_>, scope: &mut Scope) -> Self {
+        let mut requests = Requests::default();
+        requests.push(Purpose::Topics, request_metadata(cx, &mut scope.client, Target::Any, None));
+        Self { requests, copies: Vec::new() }
+    }
+
+    /// Whether this mirror has to yield.
+    pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<bool, MirrorFault>> {
+        while let Some((purpose, response)) = ready!(self.requests.poll(cx, &mut scope.client)) {
+            match purpose {
+                Purpose::Topics => self.request_states(cx, scope, &response?)?,
+                Purpose::States => self.take_states(cx, scope, &response?)?,
+            }
+        }
+        let own = cx.members(&scope.mirror).into_values().collect::<Vec<_>>();
+        Poll::Ready(Ok(yields(&own, &self.copies)))
+    }
+
+    fn request_states(
+        &mut self,
+        cx: &MirrorContext<'_>,
+        scope: &mut Scope,
+        response: &RawResponse,
+    ) -> Result<(), MirrorFault> {
+        let metadata = decode::<MetadataRequest<'_>>(response)?;
+        scope.client.update(&metadata)?;
+        require_cluster_id(&scope.mirror)?;
+        let names = metadata.topics.iter().filter(|topic| !topic.is_internal).filter_map(|topic| topic.name.as_ref());
+        let may_be_copied = |name: &str| {
+            let is_a_copy = cx
+                .member(&scope.mirror, name)
+                .is_some_and(|it| matches!(it.state, TopicState::Mirroring | TopicState::Paused));
+            cx.image.topics.id(name).is_some() && !is_a_copy
+        };
+        let resources = names.filter(|name| may_be_copied(&name.to_text())).map(|name| DescribeConfigsResource {
+            resource_type: ResourceType::Topic.code(),
+            resource_name: name.clone().into_owned(),
+            configuration_keys: Some(vec![TOPIC_CONFIG.into()]),
+        });
+        for batch in resources.collect::<Vec<_>>().chunks(BATCH_MAX) {
+            let request = DescribeConfigsRequest { resources: batch.to_vec(), ..Default::default() };
+            self.requests.send(cx, &mut scope.client, Target::Any, Purpose::States, request);
+        }
+        Ok(())
+    }
+
+    fn take_states(
+        &mut self,
+        cx: &MirrorContext<'_>,
+        scope: &Scope,
+        response: &RawResponse,
+    ) -> Result<(), MirrorFault> {
+        for result in decode::<DescribeConfigsRequest<'_>>(response)?.results {
+            let name = result.resource_name.to_text();
+            let is_aligning = cx.member(&scope.mirror, &name).is_some_and(|it| it.state == TopicState::LogAlignment);
+            if is_aligning && ![ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&result.error_code) {
+                return Err(rejected("DescribeConfigs", result.error_code));
+            }
+            let text =
+                result.configs.iter().find(|config| config.name == TOPIC_CONFIG).and_then(|it| it.value.as_ref());
+            let member = text.and_then(|text| text.to_text().parse::<TopicMirror>().ok());
+            self.copies
+                .extend(member.filter(|it| it.is_read_only() && it.source_topic_id == cx.image.topics.id(&name)));
+        }
+        Ok(())
+    }
+}
+
+/// `own` are this mirror's topics that have not stopped, and `copies` the source's copies of this cluster's topics.
+fn yields(own: &[TopicMirror], copies: &[TopicMirror]) -> bool {
+    const NOW: Option<Timestamp> = Some(Timestamp(i64::MAX));
+    let started = |members: &[TopicMirror]| {
+        let live = members.iter().filter(|member| !member.is_orphan);
+        live.map(|member| if member.state == TopicState::LogAlignment { NOW } else { member.aligned_at }).max()
+    };
+    // A mirror that has handed over all its topics has no say. One that was never started always has.
+    started(copies).is_some_and(|theirs| started(own).is_none_or(|ours| ours.is_some() && ours >= theirs))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_opposite_mirrors_the_one_that_was_started_last_yields() {
+        let created = vec![TopicMirror::new("dr", TopicState::Mirroring)];
+        let started =
+            |at| vec![TopicMirror { aligned_at: Some(Timestamp(at)), ..created[0].clone() }, created[0].clone()];
+        let aligning = vec![TopicMirror::new("dr", TopicState::LogAlignment)];
+        let oldest_first = [created.clone(), started(1), started(2), aligning, Vec::new()];
+        for (index, older) in oldest_first.iter().enumerate() {
+            for newer in &oldest_first[index + 1..] {
+                assert_eq!((yields(older, newer), yields(newer, older)), (false, true), "{older:?} {newer:?}");
+            }
+        }
+        assert!(!yields(&created, &created));
+    }
+}

@@ -1,0 +1,115 @@
+use metadata::image::Configs;
+use protocol::status::{Impact, MirrorFault};
+
+use super::*;
+
+const ID: Uuid = Uuid([1; 16]);
+
+/// A job reads `in` and writes `out`. The input is always copied in full.
+struct Job {
+    mirror: MirrorConfig,
+    checkpoints: Checkpoints,
+    output: Option<TopicMirror>,
+    fault: Option<MirrorFaultKind>,
+    now: Monotonic,
+}
+
+impl Job {
+    fn new(released: &str) -> Self {
+        let values = [("bootstrap.servers", "a:1"), ("topics.released", released)];
+        let values: Configs = values.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let (mirror, output) = (MirrorConfig::new("dr", &values).unwrap(), Some(mirroring()));
+        Self { mirror, checkpoints: Checkpoints::default(), output, fault: None, now: Monotonic::default() }
+    }
+
+    /// A round in which the job has committed `offset`, and as many results. Returns the safe offset, and the most
+    /// serious omission.
+    fn round(&mut self, offset: i64, stable_output: i64) -> (i64, Option<Omission>) {
+        self.now = self.now.plus_ms(5_000);
+        let mut checkpoint = Checkpoint::default();
+        let commit = Commit { offset: Offset(offset), metadata: Box::default() };
+        checkpoint.groups.commits.insert(("job".into(), "in".into(), 0), commit);
+        let mut positions = Positions::default();
+        let topics = [
+            ("in", Some(mirroring()), 100, 100, None),
+            ("out", self.output.clone(), offset, stable_output, self.fault),
+        ];
+        for (name, member, end, stable, fault) in topics {
+            let history = member.as_ref().map(|member| History::of(ID, member));
+            checkpoint.ends.insert(name.into(), TopicEnds { history, partitions: [(0, Some(Offset(end)))].into() });
+            let status = MirrorPartitionStatus {
+                is_settled: true,
+                destination_offset: Offset(end),
+                source_offset: Some(Offset(end)),
+                source_age_ms: Some(0),
+                stable_offsets: Some(Offset(1)..Offset(stable)),
+                fault: fault.map(|kind| MirrorFault { kind, detail: String::new() }),
+                ..MirrorPartitionStatus::default()
+            };
+            let position =
+                member.map(|member| TopicPosition { id: ID, member, partitions: [(0, Some(status))].into() });
+            positions.topics.extend(position.map(|position| (name.into(), position)));
+        }
+        let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, self.now);
+        let safe = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[])[0].safe.0;
+        (safe, self.checkpoints.conclude(checkpoint, decision).into_iter().max_by_key(Omission::impact))
+    }
+}
+
+fn mirroring() -> TopicMirror {
+    TopicMirror::new("dr", TopicState::Mirroring)
+}
+
+#[test]
+fn offsets_follow_a_lagging_output_without_ever_passing_it() {
+    let mut job = Job::new("");
+    let rounds =
+        [(10, 2), (20, 9), (30, 10), (40, 29), (50, 30), (50, 50)].map(|(offset, output)| job.round(offset, output));
+    assert_eq!(rounds.each_ref().map(|(safe, _)| *safe), [1, 1, 10, 1, 30, 50], "1 is the log start");
+    let stalled_ms = rounds.map(|(_, omission)| omission.and_then(|omission| omission.duration_ms));
+    assert_eq!(stalled_ms, [Some(0), Some(5_000), Some(0), Some(5_000), Some(0), None]);
+}
+
+#[test]
+fn paused_aligning_and_unreachable_topics_are_waited_for() {
+    for (state, fault, stable) in [
+        (TopicState::Paused, None, 5),
+        (TopicState::LogAlignment, None, 99),
+        (TopicState::Mirroring, Some(MirrorFaultKind::Unreachable), 5),
+    ] {
+        let mut job = Job { output: Some(TopicMirror::new("dr", state)), fault, ..Job::new("") };
+        let (safe, omission) = job.round(10, stable);
+        assert_eq!((safe, omission.map(|it| it.impact())), (1, Some(Impact::Delay)), "{state}");
+    }
+}
+
+#[test]
+fn a_failed_topic_is_listed_instead_of_waited_for() {
+    let (safe, omission) = Job { fault: Some(MirrorFaultKind::Authorization), ..Job::new("") }.round(10, 5);
+    assert_eq!((safe, omission.and_then(|it| it.resource).as_deref()), (10, Some("out")));
+    let mut orphan = Job { output: Some(TopicMirror { is_orphan: true, ..mirroring() }), ..Job::new("") };
+    assert_eq!(orphan.round(10, 5), (10, None));
+}
+
+#[test]
+fn a_new_topic_is_waited_for_until_it_is_clear_that_it_will_not_be_created() {
+    let mut job = Job { output: None, ..Job::new("") };
+    assert_eq!([(); 4].map(|()| job.round(10, 0).0), [1, 1, 1, 10]);
+}
+
+#[test]
+fn released_topics_wait_only_for_each_other() {
+    let (safe, omission) = Job::new("in").round(10, 5);
+    assert_eq!((safe, omission.and_then(|it| it.topic).as_deref()), (10, Some("out")));
+    let (safe, omission) = Job::new("in,out").round(10, 5);
+    assert_eq!((safe, omission.map(|it| it.topic)), (1, Some(None)));
+}
+
+#[test]
+fn a_held_checkpoint_ends_with_the_history_that_it_was_read_in() {
+    let mut job = Job::new("");
+    job.round(10, 5);
+    job.output = Some(TopicMirror { aligned_at: Some(Timestamp(7)), ..mirroring() });
+    assert_eq!(job.round(20, 15).0, 1);
+    assert_eq!(job.round(30, 20).0, 20);
+}
