@@ -38,6 +38,7 @@ mod lists;
 mod logs;
 mod many;
 mod metrics;
+mod mirrors;
 mod names;
 mod nodes;
 mod operating;

@@ -45,6 +45,7 @@ fn tests_of(kind: Kind) -> &'static str {
         Kind::GroupsWithoutMembers | Kind::DeliveryLimitReached => "remedies/group_progress.rs",
         Kind::FollowerStalled | Kind::BrokerImpaired | Kind::OperationFails => "remedies/operations.rs",
         Kind::MirrorFailed | Kind::MirrorBehind | Kind::MirrorSourceWritten => "remedies/mirrors.rs",
+        Kind::MirrorIncomplete => "mirrors/omissions.rs",
         Kind::ClientsThrottled => "quotas.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired | Kind::StoresUnusable => "certificates.rs",

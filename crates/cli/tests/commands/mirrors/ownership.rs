@@ -1,0 +1,108 @@
+//! Which topic names and ACLs belong to which mirror.
+
+use super::*;
+
+fn state(site: &Site, mirror: &str, topic: &str) -> Value {
+    let report = json(site, &format!("mirror describe {mirror}"));
+    let partitions = report["mirrors"][0]["partitions"].as_array().unwrap();
+    partitions.iter().find(|it| it["topic"] == topic).map_or(Value::Null, |it| it["state"].clone())
+}
+
+fn has_acl(site: &Site, principal: &str) -> bool {
+    json(site, "acl list").to_string().contains(&format!("\"{principal}\""))
+}
+
+#[test]
+fn a_deleted_topic_neither_blocks_a_switchover_nor_comes_back() {
+    let (east, west) = (east(""), west(""));
+    for topic in ["orders", "tmp", "kept"] {
+        fill(&east, topic, 1);
+    }
+    create_mirror(&west, "dr", &east, "--topics '.*'");
+    create_mirror(&east, "back", &west, "");
+    ["tmp", "kept"].into_iter().for_each(|topic| await_records(&west, topic, "0\n"));
+    east.ok("topic delete tmp kept --yes");
+    await_omission(&west, "dr", "topic_deleted", "kept");
+    west.until(|| west.ok("config describe topic kept milena.mirror -o json").contains("orphan").then_some(()));
+    assert_eq!(state(&west, "dr", "kept"), "ORPHANED");
+    west.ok("cluster wait --ignore disk_full");
+    west.ok("mirror stop dr --force --topics kept --yes");
+
+    west.ok("mirror stop dr --dry-run");
+    east.ok("mirror start back --topics '.*' --yes");
+    west.ok("mirror stop dr --yes");
+    assert!(is_writable(&west, "orders") && !is_writable(&east, "orders"));
+    await_records(&east, "orders", "0\nwritten\n");
+    for topic in ["tmp", "kept"] {
+        await_omission(&east, "back", "topic_deleted", topic);
+        assert!(!has_topic(&east, topic));
+        assert_eq!(west.ok(&format!("consume {topic}")), "0\n");
+    }
+}
+
+#[test]
+fn a_topic_that_was_deleted_during_an_outage_does_not_hold_up_a_failback() {
+    let (mut east, west) = (east(""), west(""));
+    ["orders", "tmp"].into_iter().for_each(|topic| fill(&east, topic, 1));
+    create_mirror(&west, "dr", &east, "--topics '.*'");
+    create_mirror(&east, "back", &west, "");
+    ["orders", "tmp"].into_iter().for_each(|topic| await_records(&west, topic, "0\n"));
+    east.kill(1);
+    west.ok("mirror stop dr --force --yes");
+    west.ok("topic delete tmp --yes");
+    fill(&west, "new", 1);
+    east.start(1);
+    east.wait_for_brokers(1);
+    east.ok("mirror start back --topics '.*' --yes");
+    await_records(&east, "new", "0\n");
+    east.until(|| east.ok("config describe topic tmp milena.mirror -o json").contains("orphan").then_some(()));
+
+    west.ok("mirror start dr --yes");
+    east.ok("mirror stop back --yes");
+    await_omission(&west, "dr", "topic_deleted", "tmp");
+    assert!(is_writable(&east, "new") && !has_topic(&west, "tmp"));
+}
+
+#[test]
+fn a_partial_stop_releases_its_names_until_a_start_takes_them_back() {
+    let (east, west) = (east(""), west(""));
+    ["a.changelog", "a.in", "b.in"].into_iter().for_each(|topic| fill(&east, topic, 1));
+    create_mirror(&west, "dr", &east, "--topics '.*'");
+    await_records(&west, "a.changelog", "0\n");
+    west.ok(r"mirror stop dr --topics 'a\..*' --yes");
+    west.ok("topic delete a.changelog --yes");
+    assert!(is_writable(&west, "a.new") && !is_writable(&west, "b.in"));
+    assert!(await_omission(&west, "dr", "differs", "a.changelog").contains("released"));
+    assert!(!has_topic(&west, "a.changelog"));
+
+    west.ok(r"mirror start dr --topics 'a\.changelog' --yes");
+    await_records(&west, "a.changelog", "0\n");
+    assert!(is_writable(&west, "a.in"));
+}
+
+#[test]
+fn acls_follow_their_topics_and_the_others_flow_one_way() {
+    let secured = format!("{AUTHORIZER}{SUPER_USER}");
+    let (east, west) = (east(&secured), west(&secured));
+    ["a", "b"].into_iter().for_each(|topic| fill(&east, topic, 1));
+    west.ok("acl add User:local read topic own");
+    east.ok("acl add User:first read topic a");
+    create_mirror(&west, "dr", &east, "--topics a,b --acls 'User:.*'");
+    create_mirror(&east, "back", &west, "--acls 'User:.*'");
+    west.until(|| has_acl(&west, "User:first").then_some(()));
+    await_records(&west, "a", "0\n");
+    east.ok("mirror start back --topics a --yes");
+    west.ok("mirror stop dr --topics a --yes");
+    east.until(|| (state(&east, "back", "a") == "MIRRORING").then_some(()));
+
+    // With dr paused, only back could change anything.
+    west.ok("mirror pause dr");
+    east.ok("acl add User:topic read topic b");
+    east.ok("acl add User:group read group g");
+    west.ok("acl add User:moved read topic a");
+    east.until(|| has_acl(&east, "User:moved").then_some(()));
+    assert!(await_omission(&east, "back", "differs", "").contains("change the others here"));
+    west.ok("mirror resume dr");
+    west.until(|| ["User:topic", "User:group"].into_iter().all(|it| has_acl(&west, it)).then_some(()));
+    assert!(has_acl(&west, "User:moved") && has_acl(&west, "User:local") && !has_acl(&east, "User:local"));
+}
