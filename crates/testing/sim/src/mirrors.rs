@@ -13,6 +13,9 @@
 //! | 5. `read_committed` returns no aborted record, and is not stuck after a stop | [`consumer`], [`observe`] |
 //! | 6. The group skips no record | [`consumer`] |
 //! | 7. Once the faults end, each partition catches up or reports a true reason | [`observe`] |
+//! | 8. After a switchover, exactly one cluster accepts writes for each live topic | [`applications`] |
+//! | 9. Whatever was requested is either copied or listed | [`applications`], [`operator`] |
+//! | 10. A job's copied offset never passes its copied output | [`applications`] |
 
 use std::{fmt, sync::Arc};
 
@@ -34,6 +37,7 @@ use crate::{
 };
 
 mod actor;
+mod applications;
 mod consumer;
 mod ledger;
 mod links;
@@ -42,6 +46,8 @@ mod operator;
 mod producer;
 
 use actor::{Actor, Input};
+use applications::Applications;
+pub(crate) use applications::is_application_topic;
 use consumer::Consumer;
 use ledger::Ledger;
 pub(crate) use links::Border;
@@ -68,6 +74,8 @@ const RECOVERY_NS: u64 = 28 * SECOND;
 type Side = usize;
 const A: Side = 0;
 const B: Side = 1;
+/// The name of each cluster's mirror of the topic.
+const MIRRORS: [&str; 2] = ["back", "dr"];
 const NAMES: [&str; 2] = ["A", "B"];
 
 const fn other(side: Side) -> Side {
@@ -80,6 +88,7 @@ struct Scenario {
     /// Whether [`A`] may lose committed records, in unclean elections and power cuts.
     is_lossy: bool,
     is_tiered: bool,
+    has_applications: bool,
     cleanup: Cleanup,
     max_bytes_per_second: Option<u64>,
     round_trip_ns: u64,
@@ -106,6 +115,7 @@ impl Scenario {
         Self {
             is_lossy: topic.allows_unclean_elections(),
             is_tiered: topic.is_tiered(),
+            has_applications: mirror.applications,
             cleanup,
             max_bytes_per_second: mirror.max_bytes_per_second,
             round_trip_ns: mirror.round_trip_ms * MS,
@@ -168,7 +178,7 @@ struct Regions {
     /// The actors' requests in flight, by cluster and connection.
     calls: SortedMap<(Side, u64), actor::Call>,
     /// The newest leader epoch that each actor has seen for each partition.
-    epochs: SortedMap<(usize, Side, usize), LeaderEpoch>,
+    epochs: SortedMap<(usize, Side, &'static str, usize), LeaderEpoch>,
     /// Where the group consumes; `None` while the operator has stopped it.
     consumer_side: Option<Side>,
     /// Whether the consumer may still commit an offset in its current cycle.
@@ -256,6 +266,9 @@ impl Regions {
         }
         self.add(Consumer::default());
         self.add(Operator::default());
+        if scenario.has_applications {
+            self.add(Applications::default());
+        }
         Ok(())
     }
 

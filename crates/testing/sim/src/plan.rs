@@ -163,6 +163,9 @@ pub(crate) struct Mirror {
     /// Whether the operator trims the topic.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) deletes_records: bool,
+    /// Whether two more mirrors carry [applications](crate::mirrors), which move between the clusters one by one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) applications: bool,
     pub(crate) max_bytes_per_second: Option<u64>,
     pub(crate) round_trip_ms: u64,
     pub(crate) cluster: Cluster,

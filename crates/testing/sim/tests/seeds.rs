@@ -70,7 +70,7 @@ fn corrupt_replicas_are_repaired_and_lost_batches_are_discarded() {
 #[test]
 fn mirrors_keep_one_history_through_switchover_failover_and_failback() {
     let total = pass_all(0..10, &[Feature::Mirrors]);
-    for what in ["switchovers completed", "commands: failover", "commands: recover"] {
+    for what in ["switchovers completed", "partial switchovers completed", "commands: failover", "commands: recover"] {
         assert!(count(&total, what) > 0, "no run has {what}");
     }
 }

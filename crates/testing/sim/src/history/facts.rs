@@ -65,7 +65,8 @@ impl Facts {
                 _ => {}
             }
         }
-        match there.keys().find(|name| !name.starts_with("__") && !self.topics.contains_key(*name)) {
+        let is_foreign = |name: &str| name.starts_with("__") || crate::mirrors::is_application_topic(name);
+        match there.keys().find(|name| !is_foreign(name) && !self.topics.contains_key(*name)) {
             Some(name) => Err(format!("nobody made the topic {name}")),
             None => Ok(()),
         }

@@ -11,7 +11,7 @@ use protocol::{
     messages::find_coordinator::FindCoordinatorRequest,
 };
 
-use super::{Event, GROUP, MS, NAMES, Regions, Side, TOPIC};
+use super::{Event, MS, NAMES, Regions, Side};
 use crate::{
     host::host_of,
     wires::{Connection, End},
@@ -42,8 +42,8 @@ pub(super) struct Call {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Target {
     AnyBroker,
-    Leader(usize),
-    GroupCoordinator,
+    Leader(&'static str, usize),
+    GroupCoordinator(&'static str),
     TransactionCoordinator,
 }
 
@@ -126,28 +126,28 @@ impl Regions {
             Some(host_of(image.topics.by_name(topic)?.partitions.get(&partition)?.leader?))
         };
         let mut is_lookup = false;
-        let mut coordinator = |topic: &str, key_type: i8| {
+        let mut coordinator = |topic: &str, key_type: i8, key: &'static str| {
             let Some(found) = image.topics.by_name(topic) else {
                 // This makes the broker create the internal topic.
-                let coordinator_keys = vec![GROUP.into()];
+                let coordinator_keys = vec![key.into()];
                 request = frame(&FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() }, 4);
                 is_lookup = true;
                 return Some(host);
             };
             // Transactional IDs need no hash, because their topic has one partition.
-            leader(topic, partition_for(&GROUP.into(), found.partitions.len() as i32))
+            leader(topic, partition_for(&key.into(), found.partitions.len() as i32))
         };
         host = match target {
             Target::AnyBroker => host,
-            Target::Leader(partition) => {
+            Target::Leader(topic, partition) => {
                 // Like real clients (KIP-320), an actor ignores metadata that is older than what it has seen.
-                let epoch = image.topics.by_name(TOPIC)?.partitions.get(&(partition as i32))?.leader_epoch;
-                let newest = self.epochs.entry((actor, side, partition)).or_insert(epoch);
+                let epoch = image.topics.by_name(topic)?.partitions.get(&(partition as i32))?.leader_epoch;
+                let newest = self.epochs.entry((actor, side, topic, partition)).or_insert(epoch);
                 *newest = epoch.max(*newest);
-                leader(TOPIC, partition as i32).filter(|_| epoch == *newest)?
+                leader(topic, partition as i32).filter(|_| epoch == *newest)?
             }
-            Target::GroupCoordinator => coordinator(CONSUMER_OFFSETS, 0)?,
-            Target::TransactionCoordinator => coordinator(TRANSACTION_STATE, 1)?,
+            Target::GroupCoordinator(group) => coordinator(CONSUMER_OFFSETS, 0, group)?,
+            Target::TransactionCoordinator => coordinator(TRANSACTION_STATE, 1, "any")?,
         };
         let world = self.world(side);
         let connection = world.accept(host)?;
@@ -163,7 +163,9 @@ impl Regions {
             self.world(side).hang_up(connection);
             let wants_response = match target {
                 // A replaced coordinator may return old offsets. A member could not have joined the group there.
-                Some(Target::GroupCoordinator) => self.group_coordinator(side).is_none_or(|newest| newest == host),
+                Some(Target::GroupCoordinator(group)) => {
+                    self.group_coordinator(side, group).is_none_or(|newest| newest == host)
+                }
                 target => target.is_some(),
             };
             let input = frame.filter(|_| wants_response).map_or(Input::NoResponse, Input::Response);
@@ -172,9 +174,9 @@ impl Regions {
     }
 
     /// The host that coordinates the group, by the newest metadata that any node has had.
-    fn group_coordinator(&self, side: Side) -> Option<usize> {
+    fn group_coordinator(&self, side: Side, group: &str) -> Option<usize> {
         let topic = self.clusters[side].world.checks.newest_image()?.topics.by_name(CONSUMER_OFFSETS)?;
-        let partition = partition_for(&GROUP.into(), topic.partitions.len() as i32);
+        let partition = partition_for(&group.into(), topic.partitions.len() as i32);
         topic.partitions.get(&partition)?.leader.map(host_of)
     }
 }

@@ -27,11 +27,18 @@ const PACE_NS: u64 = 1500 * MS;
 const OFFSET_FETCH: i16 = 7;
 const OFFSET_COMMIT: i16 = 8;
 
+/// A group, a topic and a partition.
+pub(super) type Position = (&'static str, &'static str, usize);
+
+pub(super) const fn group_in(partition: usize) -> Position {
+    (GROUP, TOPIC, partition)
+}
+
 /// Like `read_committed` consumers and `milena mirror recover`, it asks for a stable offset.
-pub(super) fn fetch_offset(side: Side, partition: usize) -> Action {
-    let topics = Some(vec![OffsetFetchRequestTopic { name: TOPIC.into(), partition_indexes: vec![partition as i32] }]);
-    let request = OffsetFetchRequest { group_id: GROUP.into(), topics, require_stable: true, ..Default::default() };
-    Action::send(side, Target::GroupCoordinator, &request, OFFSET_FETCH)
+pub(super) fn fetch_offset(side: Side, (group, topic, partition): Position) -> Action {
+    let topics = Some(vec![OffsetFetchRequestTopic { name: topic.into(), partition_indexes: vec![partition as i32] }]);
+    let request = OffsetFetchRequest { group_id: group.into(), topics, require_stable: true, ..Default::default() };
+    Action::send(side, Target::GroupCoordinator(group), &request, OFFSET_FETCH)
 }
 
 /// The committed offset, which is -1 if there is none. `None` after a retriable error.
@@ -44,15 +51,15 @@ pub(super) fn fetched_offset(frame: &[u8]) -> Result<Option<i64>, String> {
     Ok(succeeded("OffsetFetch", partition.error_code)?.then_some(partition.committed_offset.0))
 }
 
-pub(super) fn commit_offset(side: Side, partition: usize, offset: i64) -> Action {
+pub(super) fn commit_offset(side: Side, (group, topic, partition): Position, offset: i64) -> Action {
     let partitions = vec![OffsetCommitRequestPartition {
         partition_index: partition as i32,
         committed_offset: Offset(offset),
         ..Default::default()
     }];
-    let topics = vec![OffsetCommitRequestTopic { name: TOPIC.into(), partitions, ..Default::default() }];
-    let request = OffsetCommitRequest { group_id: GROUP.into(), topics, ..Default::default() };
-    Action::send(side, Target::GroupCoordinator, &request, OFFSET_COMMIT)
+    let topics = vec![OffsetCommitRequestTopic { name: topic.into(), partitions, ..Default::default() }];
+    let request = OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() };
+    Action::send(side, Target::GroupCoordinator(group), &request, OFFSET_COMMIT)
 }
 
 pub(super) fn is_committed(frame: &[u8]) -> Result<bool, String> {
@@ -60,7 +67,7 @@ pub(super) fn is_committed(frame: &[u8]) -> Result<bool, String> {
     succeeded("OffsetCommit", response.topics[0].partitions[0].error_code)
 }
 
-fn succeeded(api: &str, code: ErrorCode) -> Result<bool, String> {
+pub(super) fn succeeded(api: &str, code: ErrorCode) -> Result<bool, String> {
     if code.is_none() || is_retriable(code) { Ok(code.is_none()) } else { Err(format!("{api} fails with {code:?}")) }
 }
 
@@ -91,7 +98,7 @@ impl Consumer {
             (self.side, self.partition) = all.find(|(side, partition)| !self.is_verified[*side][*partition])?;
         }
         self.stage = Stage::FetchOffset;
-        regions.clusters[self.side].has_topic().then(|| fetch_offset(self.side, self.partition))
+        regions.clusters[self.side].has_topic().then(|| fetch_offset(self.side, group_in(self.partition)))
     }
 
     /// Returns the next request, if the cycle continues.
@@ -109,7 +116,7 @@ impl Consumer {
                 let position = offset.max(regions.ledger.log(side, partition).start);
                 self.stage = Stage::Fetch(position);
                 let request = fetch_committed(TOPIC, partition, LeaderEpoch::NONE, position);
-                Ok(is_active.then(|| Action::send(side, Target::Leader(partition), &request, FETCH)))
+                Ok(is_active.then(|| Action::send(side, Target::Leader(TOPIC, partition), &request, FETCH)))
             }
             Stage::Fetch(from) => {
                 let response = answer::<FetchRequest<'_>>(frame, FETCH)?;
@@ -121,7 +128,7 @@ impl Consumer {
                     regions.ledger.consume(side, partition, offset, value)
                 })?;
                 self.stage = Stage::Commit(position);
-                Ok((is_active && position > from).then(|| commit_offset(side, partition, position)))
+                Ok((is_active && position > from).then(|| commit_offset(side, group_in(partition), position)))
             }
             Stage::Commit(offset) => {
                 if is_committed(frame)? {

@@ -2,18 +2,21 @@
 
 use std::sync::Arc;
 
-use metadata::mirror::{TopicMirror, TopicState};
+use metadata::{
+    Image,
+    mirror::{MirrorConfig, Omissions, TopicMirror, TopicState, readiness::Observation},
+};
 use protocol::{
     messages::describe_configs::DescribeConfigsRequest,
     records::ControlRecordType,
     status::{MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, StatusReport, legacy},
-    types::{LeaderEpoch, Offset},
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset},
 };
 use replica_manager::{FetchIsolation, Partition};
 use storage::disk::wait_in_shortage;
 
 use super::{
-    A, B, NAMES, PARTITIONS, Regions, Side, TOPIC,
+    A, B, MIRRORS, NAMES, PARTITIONS, Regions, Side, TOPIC,
     actor::frame,
     ledger::{Kind, Record, Stored, Term},
     other,
@@ -25,12 +28,48 @@ use crate::{
     world::requests::answer,
 };
 
-/// What the brokers of a cluster report about its mirror.
+/// What the brokers of a cluster report about a mirror.
+#[derive(Debug)]
+pub(super) struct Reports {
+    pub(super) image: Arc<Image>,
+    /// By host; `None` if it does not respond, or does not know the mirror.
+    brokers: Vec<Option<MirrorStatus>>,
+    at: Monotonic,
+}
+
+impl Reports {
+    /// From the leader that the newest metadata names.
+    pub(super) fn partition(&self, topic: &str, partition: i32) -> Option<&MirrorPartitionStatus> {
+        let leader = self.image.topics.by_name(topic)?.partitions.get(&partition)?.leader?;
+        let led = self.brokers[host_of(leader)].as_ref()?.topics.iter().find(|led| led.topic == topic)?;
+        led.partitions.iter().find(|status| status.partition == partition)
+    }
+
+    pub(super) fn omissions(&self) -> Omissions {
+        Omissions::of(self.brokers.iter().flatten().flat_map(|broker| &broker.syncs))
+    }
+
+    /// What `milena mirror stop` sees of `topics`.
+    pub(super) fn observation<'a>(
+        &'a self,
+        config: &'a MirrorConfig,
+        topics: &'a [(&str, TopicMirror)],
+    ) -> Observation<'a> {
+        let partitions = topics.iter().flat_map(|(name, member)| {
+            let indexes = self.image.topics.by_name(name).into_iter().flat_map(|topic| topic.partitions.keys());
+            indexes.map(move |index| (member, self.partition(name, *index)))
+        });
+        let live = self.image.cluster.brokers.values().filter(|broker| !broker.fenced).map(|broker| broker.id);
+        let syncs = |id: BrokerId| (id, self.brokers[host_of(id)].as_ref().map_or(&[][..], |broker| &broker.syncs));
+        let (partitions, syncs) = (partitions.collect(), live.map(syncs).collect());
+        Observation { config, partitions, syncs, requested: self.at, received: self.at }
+    }
+}
+
+/// The same for the mirror of the topic.
 #[derive(Debug)]
 pub(super) struct Status {
-    /// By host; `None` if it does not respond, or does not know the mirror.
-    pub(super) brokers: Vec<Option<MirrorStatus>>,
-    /// From the leaders that the newest metadata names.
+    pub(super) reports: Reports,
     pub(super) partitions: [Option<MirrorPartitionStatus>; PARTITIONS],
 }
 
@@ -157,8 +196,13 @@ impl Regions {
         })
     }
 
-    /// Sends a status request to each broker, and checks the divergences that they report.
-    pub(super) fn status(&mut self, side: Side) -> Result<Status, String> {
+    /// The settings of a mirror, by the newest metadata.
+    pub(super) fn config(&self, side: Side, mirror: &str) -> Option<MirrorConfig> {
+        MirrorConfig::all(&self.clusters[side].image.1).into_iter().find(|config| *config.name == *mirror)
+    }
+
+    /// Sends a status request to each broker.
+    pub(super) fn reports(&self, side: Side, mirror: &str) -> Result<Reports, String> {
         let mut brokers = Vec::new();
         for (index, host) in self.clusters[side].world.hosts.iter().enumerate() {
             let Some(node) = host.node.as_ref().filter(|node| node.is_up() && !host.is_paused) else {
@@ -174,15 +218,17 @@ impl Regions {
             let response = answer::<DescribeConfigsRequest<'_>>(&response, 4)?;
             let report = StatusReport::from_result(host.id(), Sections::MIRRORS, &response.results[0]);
             let mirrors = report.map_err(|error| format!("{error:?}"))?.node.mirrors;
-            brokers.push(mirrors.ok_or_else(|| format!("no status of mirrors in {response:?}"))?.pop());
+            let mirrors = mirrors.ok_or_else(|| format!("no status of mirrors in {response:?}"))?;
+            brokers.push(mirrors.into_iter().find(|status| status.name == mirror));
         }
-        let topic = self.clusters[side].image.1.topics.by_name(TOPIC);
-        let partitions = std::array::from_fn(|partition| {
-            let leader = topic?.partitions.get(&(partition as i32))?.leader?;
-            let led = &brokers[host_of(leader)].as_ref()?.topics.first()?.partitions;
-            led.iter().find(|status| status.partition == partition as i32).cloned()
-        });
-        let status = Status { brokers, partitions };
+        Ok(Reports { image: Arc::clone(&self.clusters[side].image.1), brokers, at: Monotonic(self.time_ns) })
+    }
+
+    /// The reports about the topic. Checks the divergences among them.
+    pub(super) fn status(&mut self, side: Side) -> Result<Status, String> {
+        let reports = self.reports(side, MIRRORS[side])?;
+        let partitions = std::array::from_fn(|partition| reports.partition(TOPIC, partition as i32).cloned());
+        let status = Status { reports, partitions };
         let mut faults = status.partitions.iter().flatten().filter_map(|status| status.fault.as_ref());
         if self.time_ns > self.reachable_from_ns
             && let Some(fault) = faults.find(|fault| fault.kind == MirrorFaultKind::Unreachable)
@@ -257,7 +303,7 @@ impl Regions {
         let is_explained = is_final && (0..PARTITIONS).all(|partition| has_reason(partition) || is_done(partition));
         (!is_explained).then(|| {
             let missing = Vec::from_iter((0..PARTITIONS).map(|partition| self.ledger.first_missing(side, partition)));
-            format!("the topic is {state}, lacks {missing:?}, and reports {status:?}")
+            format!("the topic is {state}, lacks {missing:?}, and reports {:?}", status.partitions)
         })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use metadata::mirror::{
     MirrorConfig, TOPIC_CONFIG, TopicMirror, TopicState, Truncation, config_name, keys,
-    readiness::{StopBlocker, stop_blocker},
+    readiness::{Next, PlannedStop},
 };
 use protocol::{
     ErrorCode,
@@ -14,14 +14,13 @@ use protocol::{
         fetch::FetchRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
     },
-    status::{MirrorStatus, SyncTask},
     types::{LeaderEpoch, Offset},
 };
 
 use super::{
-    A, B, Cleanup, MS, NAMES, PARTITIONS, Regions, SECOND, Side, TOPIC,
+    A, B, Cleanup, GROUP, MIRRORS, MS, NAMES, PARTITIONS, Regions, SECOND, Side, TOPIC,
     actor::{Action, Actor, BACKOFF_NS, Input, Target},
-    consumer::{commit_offset, fetch_offset, fetched_offset, is_committed},
+    consumer::{commit_offset, fetch_offset, fetched_offset, group_in, is_committed},
     other,
 };
 use crate::{
@@ -29,9 +28,6 @@ use crate::{
     random::pick,
     world::requests::{alter_configs, answer},
 };
-
-/// The name of each cluster's mirror.
-const MIRRORS: [&str; 2] = ["back", "dr"];
 
 const POLL_NS: u64 = 600 * MS;
 const PACE_NS: u64 = 4 * SECOND;
@@ -43,6 +39,7 @@ const LAGGING_NS: u64 = 14 * SECOND;
 const STOP_TIMEOUT_NS: u64 = 25 * SECOND;
 
 /// A step of a command.
+#[expect(clippy::large_enum_variant, reason = "an operator has a handful of them")]
 #[derive(Clone, Debug)]
 enum Step {
     /// Creates the mirror unless it exists, or removes its rate limit once the faults have ended.
@@ -53,10 +50,10 @@ enum Step {
     StopClients,
     /// Reads the group's offset at the source.
     NoteOffset(usize),
-    /// Waits until a planned stop is safe. Has since when the partitions are ready, and their ends.
+    /// Waits until a planned stop is safe.
     CatchUp {
         deadline_ns: u64,
-        ready: Option<(u64, Vec<Option<Offset>>)>,
+        stop: PlannedStop,
     },
     /// Waits for the end of a planned stop, and checks that it has left no record behind.
     VerifyRecords,
@@ -77,6 +74,8 @@ pub(super) struct Operator {
     steps: VecDeque<Step>,
     /// The group's offsets at the source before a planned stop.
     offsets: [i64; PARTITIONS],
+    /// Whether that stop has listed the group as not copied.
+    is_group_listed: bool,
     /// Whether it has decided about a last planned stop after the faults.
     has_ended: bool,
 }
@@ -93,16 +92,19 @@ fn needs_config(regions: &Regions, side: Side) -> bool {
 
 fn transition(regions: &Regions, side: Side, state: TopicState) -> Step {
     let current = regions.clusters[side].mirror.clone();
-    let mut next = match &current {
+    let next = match &current {
         Some(current) if state == TopicState::Stopping => current.stopping(),
-        Some(current) => current.next(state),
-        None => TopicMirror::new(MIRRORS[side], state),
+        Some(current) if state != TopicState::LogAlignment => current.next(state),
+        current => TopicMirror::joining(current.as_ref(), MIRRORS[side]),
     };
-    if state == TopicState::LogAlignment {
-        (next.source_topic_id, next.aligned_at) = (None, None);
-        next.truncations.clear();
-    }
     Step::Change(current, Some(next))
+}
+
+/// Whether the topic has moved on from `known` without a command.
+fn has_moved_on(regions: &Regions, side: Side, known: &TopicMirror) -> bool {
+    regions.clusters[side].mirror.as_ref().is_some_and(|now| {
+        now.revision != known.revision && (now.state, &now.truncations) == (known.state, &known.truncations)
+    })
 }
 
 impl Operator {
@@ -196,7 +198,7 @@ impl Operator {
     }
 
     fn plan_stop(&mut self, regions: &mut Regions, side: Side) {
-        let catch_up = Step::CatchUp { deadline_ns: regions.time_ns + STOP_TIMEOUT_NS, ready: None };
+        let catch_up = Step::CatchUp { deadline_ns: regions.time_ns + STOP_TIMEOUT_NS, stop: PlannedStop::new(None) };
         let steps = [Step::StopClients].into_iter().chain((0..PARTITIONS).map(Step::NoteOffset)).chain([catch_up]);
         self.plan(regions, side, "commands: planned stop", steps);
     }
@@ -219,7 +221,7 @@ impl Operator {
             let offset = status.diverged_at(partition).filter(|it| !regions.scenario.is_tiered || is_local(it));
             if let Some(offset) = offset.filter(|_| is_current) {
                 let leader_epoch = LeaderEpoch(topic.partitions[&(partition as i32)].leader_epoch.0 + 1);
-                next.truncations.insert(partition as i32, Truncation { offset, leader_epoch });
+                next.truncate(partition as i32, Truncation { offset, leader_epoch });
                 steps.push(Step::FindReopened(partition, offset));
             }
         }
@@ -237,6 +239,19 @@ impl Operator {
         let (side, source, wait) = (self.side, other(self.side), Some(Action::Sleep(POLL_NS)));
         let action = match step {
             Step::Configure => needs_config(regions, side).then(|| configure(regions, side)),
+            // The brokers record findings and topic IDs, which leave the command as valid as it was.
+            Step::Change(Some(from), Some(to)) if has_moved_on(regions, side, &from) => {
+                let now = regions.clusters[side].mirror.clone().expect("it has a state");
+                let mut to = TopicMirror { revision: now.revision + 1, findings: now.findings.clone(), ..to };
+                to.source_topic_id = to.source_topic_id.or(now.source_topic_id).filter(|_| from.is_read_only());
+                for (partition, truncation) in to.truncations.clone() {
+                    if from.truncations.get(&partition) != Some(&truncation) {
+                        to.truncate(partition, truncation);
+                    }
+                }
+                self.steps[0] = Step::Change(Some(now), Some(to));
+                return Ok(None);
+            }
             Step::Change(from, to) => (regions.clusters[side].mirror == from).then(|| {
                 regions.mark_command();
                 let request = alter_configs(Some(TOPIC), [(TOPIC_CONFIG.to_owned(), to.map(|to| to.to_string()))]);
@@ -248,8 +263,8 @@ impl Operator {
                 regions.clusters[source].is_halted = is_writable;
                 wait.filter(|_| regions.is_consuming || is_writable && regions.is_producing(source))
             }
-            Step::NoteOffset(partition) => Some(fetch_offset(source, partition)),
-            Step::CatchUp { deadline_ns, ready } => return self.catch_up(regions, deadline_ns, ready),
+            Step::NoteOffset(partition) => Some(fetch_offset(source, group_in(partition))),
+            Step::CatchUp { deadline_ns, stop } => return self.catch_up(regions, deadline_ns, stop),
             Step::VerifyRecords if !regions.clusters[side].is_writable() => wait,
             Step::VerifyRecords => {
                 let missing = (0..PARTITIONS).find_map(|partition| regions.ledger.first_missing(side, partition));
@@ -262,11 +277,13 @@ impl Operator {
             }
             Step::FindReopened(partition, cut) => {
                 let request = fetch_committed(TOPIC, partition, LeaderEpoch::NONE, cut.0);
-                Some(Action::send(side, Target::Leader(partition), &request, FETCH))
+                Some(Action::send(side, Target::Leader(TOPIC, partition), &request, FETCH))
             }
             Step::CompareOffset(..) if regions.is_consuming => wait,
-            Step::VerifyOffset(partition) | Step::CompareOffset(partition, _) => Some(fetch_offset(side, partition)),
-            Step::LowerOffset(partition, offset) => Some(commit_offset(side, partition, offset.0)),
+            Step::VerifyOffset(partition) | Step::CompareOffset(partition, _) => {
+                Some(fetch_offset(side, group_in(partition)))
+            }
+            Step::LowerOffset(partition, offset) => Some(commit_offset(side, group_in(partition), offset.0)),
             Step::DeleteRecords(partition) => {
                 self.steps.pop_front();
                 return Ok(Some(delete_records(regions, side, partition)));
@@ -278,39 +295,29 @@ impl Operator {
         Ok(action)
     }
 
-    /// As `tools::mirror::StopPlan` does.
     fn catch_up(
         &mut self,
         regions: &mut Regions,
         deadline_ns: u64,
-        ready: Option<(u64, Vec<Option<Offset>>)>,
+        mut stop: PlannedStop,
     ) -> Result<Option<Action>, String> {
-        let (side, now_ns) = (self.side, regions.time_ns);
-        let status = regions.status(side)?;
-        let mirror = regions.clusters[side].mirror.clone().ok_or("the topic has left its mirror")?;
-        let blockers: Vec<_> = status.partitions.iter().filter_map(|it| stop_blocker(&mirror, it.as_ref())).collect();
-        let is_hopeless = blockers.iter().any(|blocker| match blocker {
-            StopBlocker::Fault(fault) => fault.kind.needs_operator(),
-            blocker => *blocker == StopBlocker::Paused,
-        });
+        let (side, reports) = (self.side, regions.status(self.side)?.reports);
+        let member = regions.clusters[side].mirror.clone().ok_or("the topic has left its mirror")?;
+        let config = regions.config(side, MIRRORS[side]).ok_or("the mirror is gone")?;
+        let next = stop.next(&reports.observation(&config, &[(TOPIC, member)]));
         // Without faults, a stop has to succeed, though not at a trickle.
         let may_time_out = !regions.is_ending || needs_config(regions, side) || regions.scenario.is_lossy;
-        if is_hopeless || may_time_out && now_ns > deadline_ns {
+        if next == Next::Reject || may_time_out && regions.time_ns > deadline_ns {
             regions.count(side, "planned stops that gave up");
             self.steps.clear();
             return Ok(Some(Action::Sleep(POLL_NS)));
         }
-        let ends = status.partitions.iter().map(|status| status.as_ref()?.source_offset).collect();
-        let since_ns = ready.filter(|(_, known)| *known == ends).map_or(now_ns, |(since_ns, _)| since_ns);
-        let has_copied_offsets = |broker: &Option<MirrorStatus>| {
-            let syncs = broker.iter().flat_map(|broker| &broker.syncs).filter(|sync| sync.task == SyncTask::Offsets);
-            syncs.filter_map(|sync| sync.last_success_age_ms).any(|age_ms| age_ms < (now_ns - since_ns) / MS)
-        };
-        if !blockers.is_empty() || !status.brokers.iter().all(has_copied_offsets) {
-            regions.note(side, format_args!("the stop waits for {blockers:?} and the offsets"));
-            self.steps[0] = Step::CatchUp { deadline_ns, ready: blockers.is_empty().then_some((since_ns, ends)) };
+        if next != Next::Stop {
+            regions.note(side, format_args!("the stop has to {next:?}: {:?}", reports.omissions()));
+            self.steps[0] = Step::CatchUp { deadline_ns, stop };
             return Ok(Some(Action::Sleep(2 * POLL_NS)));
         }
+        self.is_group_listed = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
         if !regions.clusters[other(side)].is_writable() {
             regions.ledger.fence(other(side));
         }
@@ -338,7 +345,9 @@ impl Operator {
             Step::NoteOffset(partition) => fetched_offset(frame)?.map(|it| self.offsets[partition] = it).is_some(),
             Step::VerifyOffset(partition) => {
                 let (offset, at_source) = (fetched_offset(frame)?, self.offsets[partition]);
-                if let Some(offset) = offset.filter(|offset| *offset < at_source && !regions.scenario.is_lossy) {
+                if let Some(offset) =
+                    offset.filter(|it| *it < at_source && !regions.scenario.is_lossy && !self.is_group_listed)
+                {
                     let name = NAMES[self.side];
                     return Err(format!("{name}: the group resumes {TOPIC}-{partition} at {offset}, not {at_source}"));
                 }
@@ -389,7 +398,7 @@ fn delete_records(regions: &mut Regions, side: Side, partition: usize) -> Action
     regions.ledger.allow_deletion(side, partition, offset);
     let partitions = vec![DeleteRecordsPartition::before(partition as i32, Offset(offset))];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
-    Action::send(side, Target::Leader(partition), &DeleteRecordsRequest { topics, timeout_ms: 1000 }, 2)
+    Action::send(side, Target::Leader(TOPIC, partition), &DeleteRecordsRequest { topics, timeout_ms: 1000 }, 2)
 }
 
 impl Actor for Operator {

@@ -152,7 +152,7 @@ impl Producer {
                     timeout_ms: 5_000,
                     topic_data: vec![TopicProduceData { name: TOPIC.into(), partition_data, ..Default::default() }],
                 };
-                Action::send(side, Target::Leader(batch.partition), &request, self.produce_version())
+                Action::send(side, Target::Leader(TOPIC, batch.partition), &request, self.produce_version())
             }
             (Stage::End { is_commit }, Some(transactional)) => {
                 if is_commit {

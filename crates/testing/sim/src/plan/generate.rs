@@ -79,6 +79,11 @@ impl Plan {
                 deletes_records: !first.topic(mirrors::TOPIC).is_some_and(is_cleaned) && chance(rng, 25),
                 max_bytes_per_second: chance(rng, 30).then(|| pick(rng, &[30, 150])),
                 round_trip_ms: pick(rng, &[1, 70]),
+                // Their topics are not in the ledger, so these faults could destroy the last copy of a record.
+                applications: ![LostDisks, LostEnds, FailedDirs, Racks, UncleanElections]
+                    .into_iter()
+                    .any(|it| features.has(it))
+                    && chance(rng, 60),
                 cluster: cluster("second cluster", &features.for_hosts(hosts), Some(&first)),
             }
         });
