@@ -10,13 +10,14 @@ use crate::dependencies::{KAFKA_3, KAFKA_CONNECT, KAFKA_STREAMS, OPENSSL, PYTHON
 
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
-const CASES: [&str; 6] = [
+const CASES: [&str; 7] = [
     "migration from a secured Kafka 4",
     "migration from Kafka 3 with ZooKeeper",
     "rollback with MirrorMaker 2",
     "switchover, disaster and failback",
     "schemas after a failback",
     "the drill in the guide",
+    "the drill with an exactly-once job and a share group",
 ];
 
 pub fn run(cx: &mut Context) -> Result<()> {

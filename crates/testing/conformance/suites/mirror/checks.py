@@ -9,6 +9,7 @@ from pathlib import Path
 from testkit import kill_servers, run, run_cases
 
 from drill import drill
+from jobs import drill_with_jobs
 from migration import from_secured_kafka, from_zookeeper
 from nodes import HOME, KAFKA_4
 from regions import switchover_disaster_failback
@@ -22,6 +23,7 @@ CASES = {
     "switchover, disaster and failback": switchover_disaster_failback,
     "schemas after a failback": schemas_after_failback,
     "the drill in the guide": drill,
+    "the drill with an exactly-once job and a share group": drill_with_jobs,
 }
 
 

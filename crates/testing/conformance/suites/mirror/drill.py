@@ -35,7 +35,8 @@ def drill() -> str:
     output = (home / "output.txt").read_text()
     require(status == 0, f"the drill fails: {output[-900:]!r}")
     expect_in("FAILED", output)
-    for name, expected in (("stranded.txt", "four"), ("final.txt", "one two three five six")):
+    files = {"worked.txt": "two three", "stranded.txt": "four", "final.txt": "one two three five six"}
+    for name, expected in files.items():
         found = (home / name).read_text().split()
         require(found == expected.split(), f"{name} contains {found}")
     return ""
