@@ -244,6 +244,10 @@ impl ClusterMetadata for Snapshot {
         (member.state == TopicState::Mirroring).then_some(member.revision)
     }
 
+    fn is_read_only(&self, topic: &str) -> bool {
+        TopicMirror::of_topic(&self.image, topic).is_some_and(|member| member.is_read_only())
+    }
+
     fn group_text(&self, group: &str, name: &str) -> String {
         let def = table::find(ResourceType::Group, name).unwrap_or_else(|| panic!("there is no group config {name}"));
         let (own, none) = (self.image.configs.get(&ConfigResource::new(ResourceType::Group, group)), Overrides::new());

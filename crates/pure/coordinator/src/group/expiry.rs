@@ -6,6 +6,9 @@
 //! own expiration time, that applies instead. An offset with an open transaction does not expire. When the last offset
 //! of an empty group has expired, the group is deleted too.
 //!
+//! An offset that a mirror has copied is renewed halfway to its expiration for as long as its topic is read-only, so
+//! that it survives a long pause or an outage of the source.
+//!
 //! A periodic check examines only the groups that have changed since the last one, or whose next offset is due.
 //!
 //! When a topic is deleted, its offsets are deleted at once, so that a new topic with the same name starts without any.
@@ -141,15 +144,26 @@ impl GroupCoordinator {
         let (mut remaining, mut expired) = (Remaining { is_any, expires: None }, Vec::new());
         for (topic, partitions) in offsets.of_group(id).into_iter().flatten() {
             let is_read = group.is_subscribed_to(topic);
+            let renews = partitions.values().any(|it| it.is_mirrored) && self.metadata.now().is_read_only(topic);
             for (partition, offset) in partitions {
-                let expires = ageing.expires(offset, self.config.offsets_retention_ms);
-                let expires = expires.filter(|_| !is_read && !offsets.is_pending(id, topic, *partition));
-                if expires.is_some_and(|at| at <= now) {
-                    outcome.records.push(records::offset_tombstone(id, topic, *partition));
-                    expired.extend(offsets.change(id, topic, *partition, None));
-                } else {
-                    remaining = Remaining { is_any: true, expires: remaining.expires.into_iter().chain(expires).min() };
+                let is_renewed = renews && offset.is_mirrored;
+                let retention_ms = self.config.offsets_retention_ms / if is_renewed { 2 } else { 1 };
+                let mut due = ageing.expires(offset, retention_ms);
+                due = due.filter(|_| !is_read && !offsets.is_pending(id, topic, *partition));
+                match due.filter(|at| *at <= now) {
+                    Some(_) if is_renewed => {
+                        let renewed = CommittedOffset { committed: now, ..offset.clone() };
+                        outcome.records.push(records::offset_commit(id, topic, *partition, &renewed));
+                        due = ageing.expires(&renewed, retention_ms);
+                    }
+                    Some(_) => {
+                        outcome.records.push(records::offset_tombstone(id, topic, *partition));
+                        expired.extend(offsets.change(id, topic, *partition, None));
+                        continue;
+                    }
+                    None => {}
                 }
+                remaining = Remaining { is_any: true, expires: remaining.expires.into_iter().chain(due).min() };
             }
         }
         if !expired.is_empty() {

@@ -53,6 +53,10 @@ pub trait ClusterMetadata {
     fn mirroring_revision(&self, _topic: &str) -> Option<u64> {
         None
     }
+    /// Whether a mirror keeps clients from writing to a topic.
+    fn is_read_only(&self, _topic: &str) -> bool {
+        false
+    }
     /// The value of a group's numeric config, such as `consumer.session.timeout.ms`, within the limits of the broker.
     fn group_setting(&self, group: &str, name: &str) -> i32;
     /// The value of any other config of a group, as DescribeConfigs shows it.

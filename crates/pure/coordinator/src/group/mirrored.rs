@@ -7,7 +7,7 @@
 //! | stored offset | replaced |
 //! |---|---|
 //! | none | always |
-//! | an earlier copy | if it is out of range, or is halfway to expiration; deleted with the source's |
+//! | an earlier copy | if it is out of range; deleted with the source's |
 //! | committed by a client here | if the source's offset has since advanced beyond it, or has gone back below it |
 //! | the same, but before the topic joined the mirror | always |
 //!
@@ -150,12 +150,9 @@ impl GroupCoordinator {
         let changed_from = previous.filter(|previous| *previous != current);
         let is_outdated = |stored: &CommittedOffset| source.replaces_before.is_some_and(|at| stored.committed < at);
         let copy = match stored {
-            Some(stored) if stored.is_mirrored => source.after(Some(stored.offset)).filter(|copy| {
-                let age_ms = now.wall.0.saturating_sub(stored.committed.0);
-                *copy != stored.offset
-                    || *copy == source.safe && stored.metadata != source.metadata
-                    || age_ms > self.config.offsets_retention_ms / 2
-            }),
+            Some(stored) if stored.is_mirrored => source
+                .after(Some(stored.offset))
+                .filter(|copy| *copy != stored.offset || *copy == source.safe && stored.metadata != source.metadata),
             Some(stored) if !is_outdated(stored) => changed_from.and_then(|previous| {
                 let went_back = offset < previous.offset && offset < stored.offset;
                 source.after(Some(stored.offset)).filter(|copy| went_back || *copy > stored.offset)

@@ -54,6 +54,7 @@ struct Topics {
     /// Settings that are not the usual ones.
     settings: SortedMap<&'static str, i32>,
     rack_aware_tags: &'static str,
+    has_read_only_topics: bool,
 }
 
 impl Default for Topics {
@@ -65,6 +66,7 @@ impl Default for Topics {
             ahead_ms: 0,
             settings: SortedMap::new(),
             rack_aware_tags: "",
+            has_read_only_topics: false,
         }
     }
 }
@@ -111,6 +113,10 @@ impl ClusterMetadata for Topics {
 
     fn mirroring_revision(&self, topic: &str) -> Option<u64> {
         (topic == "t1").then_some(1)
+    }
+
+    fn is_read_only(&self, _: &str) -> bool {
+        self.has_read_only_topics
     }
 
     fn group_setting(&self, _: &str, name: &str) -> i32 {

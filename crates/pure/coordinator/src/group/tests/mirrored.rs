@@ -119,16 +119,20 @@ fn stale_and_oversized_offsets_are_reported_and_not_written() {
 }
 
 #[test]
-fn a_copy_does_not_expire_while_the_source_has_the_offset() {
+fn a_copy_does_not_expire_until_the_mirror_has_stopped() {
     let config =
         GroupConfig { offsets_retention_ms: 10_000, offsets_retention_check_interval_ms: 100, ..Default::default() };
     let mut bench = Bench::with(config);
+    bench.topics.0.lock().unwrap().has_read_only_topics = true;
+    copy(&mut bench, 20, 99);
     for _ in 0..10 {
-        copy(&mut bench, 20, 99);
         bench.pass_ms(3_000);
-        assert_eq!(bench.fetch("t1").0, 20);
+        assert_eq!(bench.fetch("t1"), (20, "m".to_owned(), OK));
     }
-    bench.pass_ms(10_000);
+    bench.topics.0.lock().unwrap().has_read_only_topics = false;
+    bench.pass_ms(4_000);
+    assert_eq!(bench.fetch("t1").0, 20, "consumers have half the retention to return");
+    bench.pass_ms(7_000);
     assert_eq!(bench.fetch("t1").0, -1);
 }
 
