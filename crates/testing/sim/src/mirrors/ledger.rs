@@ -3,7 +3,7 @@
 //! The records of a partition form a tree: each has as its parent the record that preceded it where it was produced. A
 //! log holds one history exactly if it is a path in that tree. Compaction and retention do not change the tree.
 
-use metadata::mirror::{TopicState, Truncation};
+use metadata::mirror::{TopicMirror, TopicState, Truncation};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, ProducerEpoch, ProducerId, Timestamp},
@@ -64,6 +64,9 @@ struct Replicas {
     max_start: i64,
     /// The log start offset that the cluster's own clients or retention have caused.
     own_start: i64,
+    state: Option<TopicState>,
+    /// Whether the cluster may no longer commit records of its own producers.
+    is_fenced: bool,
     truncations: Vec<Truncation>,
     /// Whether the leader's log could not be read the last time, so that the records it has acknowledged are unknown.
     is_unreadable: bool,
@@ -101,23 +104,12 @@ pub(super) struct Ledger {
     partitions: [Partition; PARTITIONS],
     values: Vec<Value>,
     transactions: Vec<Fate>,
-    states: [Option<TopicState>; 2],
-    /// Whether a cluster may no longer commit records of its own producers.
-    is_fenced: [bool; 2],
     pub(super) acknowledged: u64,
 }
 
 impl Ledger {
     pub(super) fn new(scenario: Scenario) -> Self {
-        Self {
-            scenario,
-            partitions: Default::default(),
-            values: Vec::new(),
-            transactions: Vec::new(),
-            states: [None; 2],
-            is_fenced: [false; 2],
-            acknowledged: 0,
-        }
+        Self { scenario, partitions: Default::default(), values: Vec::new(), transactions: Vec::new(), acknowledged: 0 }
     }
 
     pub(super) fn new_value(&mut self, side: Side, transaction: Option<usize>, is_overwritten: bool) -> usize {
@@ -156,18 +148,21 @@ impl Ledger {
     }
 
     /// Notes a cluster's newest `milena.mirror`.
-    pub(super) fn set_state(&mut self, side: Side, state: Option<TopicState>) {
-        self.states[side] = state;
-        match state {
-            Some(TopicState::Mirroring | TopicState::Paused) => self.is_fenced[side] = true,
-            Some(TopicState::Stopped) | None => self.is_fenced[side] = false,
-            Some(TopicState::LogAlignment | TopicState::Stopping) => {}
+    pub(super) fn set_state(&mut self, side: Side, mirror: Option<&TopicMirror>) {
+        for (index, partition) in (0..).zip(&mut self.partitions) {
+            let replicas = &mut partition.sides[side];
+            replicas.state = mirror.map(|mirror| mirror.state_of(index));
+            match replicas.state {
+                Some(TopicState::Mirroring | TopicState::Paused) => replicas.is_fenced = true,
+                Some(TopicState::Stopped) | None => replicas.is_fenced = false,
+                Some(TopicState::LogAlignment | TopicState::Stopping) => {}
+            }
         }
     }
 
     /// Notes that a switchover relies on a read-only cluster committing nothing more.
     pub(super) fn fence(&mut self, side: Side) {
-        self.is_fenced[side] = true;
+        self.partitions.iter_mut().for_each(|partition| partition.sides[side].is_fenced = true);
     }
 
     pub(super) fn allow_truncation(&mut self, side: Side, partition: usize, truncation: Truncation) {

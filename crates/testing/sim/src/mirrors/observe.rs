@@ -117,7 +117,7 @@ impl Regions {
             return;
         }
         cluster.mirror.clone_from(&mirror);
-        self.ledger.set_state(side, cluster.state());
+        self.ledger.set_state(side, mirror.as_ref());
         if let Some(mirror) = mirror {
             self.note(side, format_args!("milena.mirror: {mirror}"));
             for (partition, truncation) in &mirror.truncations {

@@ -78,7 +78,8 @@ impl Ledger {
     /// Checks that the log start offset has a reason, and that following the source's deletes no stranded record.
     fn move_start(&mut self, term: Term, log: &Log) -> Result<(), String> {
         let Term { side, start, .. } = term;
-        let is_mirroring = matches!(self.states[side], Some(TopicState::Mirroring | TopicState::Paused));
+        let state = self.partitions[term.partition].sides[side].state;
+        let is_mirroring = matches!(state, Some(TopicState::Mirroring | TopicState::Paused));
         if self.scenario.cleanup == Cleanup::Retention && !is_mirroring {
             self.allow_deletion(side, term.partition, start);
         }
@@ -136,7 +137,7 @@ impl Ledger {
         let same = partition.by_offset.get(&record.offset).into_iter().flatten().copied();
         let same: Vec<_> = same.filter(|entry| partition.entries[*entry].record == record).collect();
         if let Some(entry) = same.iter().copied().find(follows) {
-            let is_stopped = matches!(self.states[term.side], None | Some(TopicState::Stopped));
+            let is_stopped = matches!(partition.sides[term.side].state, None | Some(TopicState::Stopped));
             if is_stopped && !partition.entries[entry].is_committed_in[term.side] && !self.scenario.may_lose(term.side)
             {
                 return Err(format!("{record:?} is copied after the stop"));
@@ -171,9 +172,10 @@ impl Ledger {
     /// Checks a record that was not copied.
     fn check_own_write(&self, term: Term, log: &Log, record: Record) -> Result<(), String> {
         let is_data = matches!(record.kind, Kind::Data(_));
-        let is_mirroring = matches!(self.states[term.side], Some(TopicState::Mirroring | TopicState::Paused));
+        let replicas = &self.partitions[term.partition].sides[term.side];
+        let is_mirroring = matches!(replicas.state, Some(TopicState::Mirroring | TopicState::Paused));
         // An unclean leader commits whatever it had appended long ago.
-        if (is_mirroring || is_data && self.is_fenced[term.side]) && !self.scenario.may_lose(term.side) {
+        if (is_mirroring || is_data && replicas.is_fenced) && !self.scenario.may_lose(term.side) {
             return Err(format!("{record:?} is written to a read-only topic"));
         }
         // A producer reset ends deduplication.
