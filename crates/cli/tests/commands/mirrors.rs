@@ -28,6 +28,7 @@ const SINGLE: &str = "share.coordinator.state.topic.num.partitions=1\n\
                       share.coordinator.state.topic.min.isr=1\n";
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
+const ALLOW_ALL: &str = "allow.everyone.if.no.acl.found=true\n";
 const SUPER_USER: &str = "super.users=User:ANONYMOUS\n";
 
 /// One node, whose file also has `more`. A mirror needs another cluster ID than its own.
@@ -87,11 +88,19 @@ fn await_omission(site: &Site, mirror: &str, kind: &str, resource: &str) -> Stri
 
 /// Waits until a whole round of every task has run since this call.
 fn await_rounds(site: &Site, mirror: &str) {
+    await_younger(site, mirror, "last_round_age_ms");
+}
+
+/// The same, for a round that has copied everything.
+fn await_copied(site: &Site, mirror: &str) {
+    await_younger(site, mirror, "last_success_age_ms");
+}
+
+fn await_younger(site: &Site, mirror: &str, age: &str) {
     let start = std::time::Instant::now();
     site.until(|| {
         let (elapsed_ms, report) = (start.elapsed().as_millis(), json(site, &format!("mirror describe {mirror}")));
-        let is_recent =
-            |sync: &Value| sync["last_success_age_ms"].as_u64().is_some_and(|ms| u128::from(ms) < elapsed_ms);
+        let is_recent = |sync: &Value| sync[age].as_u64().is_some_and(|ms| u128::from(ms) < elapsed_ms);
         report["mirrors"][0]["syncs"].as_array()?.iter().all(is_recent).then_some(())
     });
 }

@@ -111,22 +111,38 @@ impl ShareOffsets {
         })
     }
 
-    /// Copies the source's start offsets in one topic. There must be at least one.
-    pub fn mirror(self, offsets: Vec<MirroredOffset>, now: Now) -> Reply<ErrorCode> {
+    /// Reads the start offsets here in the partitions of `offsets`, and passes them on unless that fails.
+    fn with_starts(
+        self,
+        offsets: Vec<MirroredOffset>,
+        now: Now,
+        then: impl FnOnce(Self, Vec<(MirroredOffset, Option<Offset>)>, Now) -> Reply<ErrorCode> + Send + 'static,
+    ) -> Reply<ErrorCode> {
         let read =
             |it: &MirroredOffset| self.partitions.ask(self.key(it.topic_id, it.partition), Body::ReadSummary, now);
         Gather::reply(offsets.iter().map(read), |summaries| summaries).and_then(now, move |summaries, now| {
             if let Some(failed) = summaries.iter().find(|summary| summary.error.is_error()) {
                 return failed.error.into();
             }
-            let partitions = offsets.iter().zip(summaries).filter_map(|(source, here)| {
-                let start_offset = source.after(Some(here.start).filter(|start| *start != Offset::NONE))?;
+            let starts = summaries.iter().map(|summary| Some(summary.start).filter(|start| *start != Offset::NONE));
+            then(self, offsets.into_iter().zip(starts).collect(), now)
+        })
+    }
+
+    /// Copies the source's start offsets in one topic. There must be at least one.
+    ///
+    /// # Arguments
+    /// - `is_outdated`: whether those here may be from before the topic joined the mirror, and so are not safe.
+    pub fn mirror(self, offsets: Vec<MirroredOffset>, is_outdated: bool, now: Now) -> Reply<ErrorCode> {
+        self.with_starts(offsets, now, move |this, offsets, now| {
+            let partitions = offsets.iter().filter_map(|(source, here)| {
+                let start_offset = source.after(here.filter(|_| !is_outdated))?;
                 Some(AlterShareGroupOffsetsRequestPartition { partition_index: source.partition, start_offset })
             });
-            let topic_name = Str::from(&*offsets[0].topic);
+            let topic_name = Str::from(&*offsets[0].0.topic);
             let topic = AlterShareGroupOffsetsRequestTopic { topic_name, partitions: partitions.collect() };
-            self.submit(ShareBody::Mirror(&offsets[0], &topic), now).and_then(now, move |begun, now| match begun {
-                ShareResponse::Alter(alteration) => self.alter(alteration, now).map(|altered| match altered.response {
+            this.submit(ShareBody::Mirror(&offsets[0].0, &topic), now).and_then(now, move |begun, now| match begun {
+                ShareResponse::Alter(alteration) => this.alter(alteration, now).map(|altered| match altered.response {
                     Ok(topics) => first_error(topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code)),
                     Err((error, _)) => error,
                 }),
@@ -135,13 +151,19 @@ impl ShareOffsets {
         })
     }
 
-    /// Deletes the copied start offsets in a topic.
-    pub fn unmirror(self, topic: &str, now: Now) -> Reply<ErrorCode> {
-        self.submit(ShareBody::Delete(&[topic.into()]), now).and_then(now, move |begun, now| match begun {
-            ShareResponse::Delete { topics, .. } => {
-                self.delete(topics, now).map(|topics| first_error(topics.iter().map(|it| it.error_code)))
+    /// Deletes the start offsets that were copied from `offsets`, unless the group has since advanced here.
+    pub fn unmirror(self, offsets: Vec<MirroredOffset>, now: Now) -> Reply<ErrorCode> {
+        self.with_starts(offsets, now, |this, offsets, now| {
+            if offsets.iter().any(|(source, here)| *here > source.offset) {
+                return ErrorCode::NONE.into();
             }
-            other => refusal(&other).into(),
+            let topic = Str::from(&*offsets[0].0.topic);
+            this.submit(ShareBody::Delete(&[topic]), now).and_then(now, move |begun, now| match begun {
+                ShareResponse::Delete { topics, .. } => {
+                    this.delete(topics, now).map(|topics| first_error(topics.iter().map(|it| it.error_code)))
+                }
+                other => refusal(&other).into(),
+            })
         })
     }
 }

@@ -1,5 +1,10 @@
 //! Committed offsets, the start offsets of share groups, and group configs.
 
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
 use protocol::{
     messages::{
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
@@ -29,6 +34,40 @@ fn await_offset(site: &Site, group: &str, topic: &str, offset: i64) {
     site.until(|| (committed(site, group, topic) == offset).then_some(()));
 }
 
+/// Opens a transaction that writes to `out`, and commits `offset` in `in` for the group of the same name.
+fn begin_job(address: &str, name: &'static str, offset: i64) -> Producer {
+    let mut job = Producer::new(address, Some(name));
+    job.send(address, "out", "result");
+    let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset: Offset(offset), ..Default::default() }];
+    let request = TxnOffsetCommitRequest {
+        transactional_id: name.into(),
+        group_id: name.into(),
+        producer_id: job.id,
+        producer_epoch: job.epoch,
+        topics: vec![TxnOffsetCommitRequestTopic { name: "in".into(), partitions, ..Default::default() }],
+        ..Default::default()
+    };
+    call(address, 5, &request, |it| it.topics[0].partitions[0].error_code);
+    job
+}
+
+#[track_caller]
+fn await_no_failures(site: &Site) {
+    site.until(|| {
+        let syncs = json(site, "mirror describe dr")["mirrors"][0]["syncs"].clone();
+        syncs.as_array()?.iter().all(|sync| sync["errors"] == serde_json::json!([])).then_some(())
+    });
+}
+
+/// Ends the threads of a scope also when the test fails.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
 #[test]
 fn a_share_group_continues_with_its_backlog_in_both_directions() {
     let (east, west) = (east(""), west(""));
@@ -53,6 +92,57 @@ fn a_share_group_continues_with_its_backlog_in_both_directions() {
 }
 
 #[test]
+fn deleting_a_share_group_deletes_its_copy_unless_it_has_advanced_here() {
+    let (east, west) = (east(""), west(""));
+    let work = |site: &Site, group: &str| site.ok(&format!("consume jobs --share-group {group} -n 2 --max-time 2m"));
+    let has_offsets = |group: &str| {
+        let output = west.run(&format!("group describe {group} --output json"), "");
+        String::from_utf8_lossy(&output.stdout).contains("\"jobs\"")
+    };
+    fill(&east, "jobs", 2);
+    for group in ["idle", "moved"] {
+        east.ok(&format!("config alter group {group} --set share.auto.offset.reset=earliest"));
+        work(&east, group);
+    }
+    east.produce("jobs", &numbers(2..4));
+    create_mirror(&west, "dr", &east, "--topics jobs");
+    await_records(&west, "jobs", &numbers(0..4));
+    await_copied(&west, "dr");
+    assert_eq!(work(&west, "moved"), numbers(2..4));
+    assert!(has_offsets("idle"));
+    east.until(|| east.run("group delete idle moved", "").status.success().then_some(()));
+    west.until(|| (!has_offsets("idle")).then_some(()));
+    await_rounds(&west, "dr");
+    assert!(has_offsets("moved"));
+}
+
+#[test]
+fn jobs_that_commit_all_the_time_are_no_failure_and_their_offsets_advance() {
+    let (east, west) = (east(""), west(""));
+    fill(&east, "in", 9);
+    fill(&east, "out", 1);
+    commit(&east, "job-0", "in", 1);
+    create_mirror(&west, "dr", &east, "--topics in,out");
+    let (address, is_done) = (east.address(1), AtomicBool::new(false));
+    let names = (0..12).map(|job| &*format!("job-{job}").leak()).collect::<Vec<_>>();
+    std::thread::scope(|scope| {
+        let _stop = SetOnDrop(&is_done);
+        for name in &names {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    let job = begin_job(&address, name, 7);
+                    std::thread::sleep(Duration::from_millis(100));
+                    job.commit(&address);
+                }
+            });
+        }
+        names.iter().for_each(|name| await_offset(&west, name, "in", 7));
+        await_rounds(&west, "dr");
+        await_no_failures(&west);
+    });
+}
+
+#[test]
 fn a_forced_stop_repeats_the_input_whose_output_was_not_copied() {
     let (east, west) = (east(""), west(""));
     fill(&east, "in", 20);
@@ -65,6 +155,10 @@ fn a_forced_stop_repeats_the_input_whose_output_was_not_copied() {
     commit(&east, "job", "in", 10);
     commit(&east, "newcomer", "in", 10);
     await_rounds(&west, "dr");
+    // The planned stop of Milena 0.2.0 takes a recent success to mean that the offsets are current.
+    let syncs = json(&west, "mirror describe dr")["mirrors"][0]["syncs"].clone();
+    let offsets = syncs.as_array().unwrap().iter().find(|sync| sync["task"] == "offsets").unwrap();
+    assert_ne!(offsets["last_success_age_ms"], offsets["last_round_age_ms"]);
     let listed = json(&west, "mirror stop dr --force --yes")["not_copied"].to_string();
     assert!(listed.contains("wait until out has caught up"), "{listed}");
     assert_eq!(["job", "newcomer"].map(|group| committed(&west, group, "in")), [4, 0]);
@@ -76,22 +170,10 @@ fn an_open_transaction_is_no_fault_and_delays_only_its_own_topics() {
     ["in", "out", "other"].into_iter().for_each(|topic| fill(&east, topic, 9));
     commit(&east, "job", "in", 2);
     commit(&east, "reader", "other", 5);
-    let mut job = Producer::new(&east.address(1), Some("job"));
-    job.send(&east.address(1), "out", "result");
-    let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset: Offset(7), ..Default::default() }];
-    let request = TxnOffsetCommitRequest {
-        transactional_id: "job".into(),
-        group_id: "job".into(),
-        producer_id: job.id,
-        producer_epoch: job.epoch,
-        topics: vec![TxnOffsetCommitRequestTopic { name: "in".into(), partitions, ..Default::default() }],
-        ..Default::default()
-    };
-    call(&east.address(1), 5, &request, |it| it.topics[0].partitions[0].error_code);
+    let job = begin_job(&east.address(1), "job", 7);
     create_mirror(&west, "dr", &east, "--topics in,out,other");
     await_omission(&west, "dr", "pending", "job");
-    let syncs = json(&west, "mirror describe dr")["mirrors"][0]["syncs"].clone();
-    assert!(syncs.as_array().unwrap().iter().all(|sync| sync["errors"] == serde_json::json!([])), "{syncs}");
+    await_no_failures(&west);
 
     west.ok("mirror stop dr --topics other --yes");
     assert_eq!(committed(&west, "reader", "other"), 5);

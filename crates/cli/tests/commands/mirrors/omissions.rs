@@ -5,7 +5,7 @@ use crate::remedies::site::BROKER;
 
 #[test]
 fn hidden_groups_and_topics_reject_a_planned_stop() {
-    let (east, west) = (east(&format!("{AUTHORIZER}allow.everyone.if.no.acl.found=true\n")), west(""));
+    let (east, west) = (east(&format!("{AUTHORIZER}{ALLOW_ALL}")), west(""));
     fill(&east, "orders", 3);
     fill(&east, "secret", 1);
     east.ok("consume orders --group billing");

@@ -121,9 +121,11 @@ fn an_offline_partition_does_not_keep_the_others_read_only() {
     let online = usize::from(partitions[0]["replicas"][0] == 2);
     west.stop(2);
     assert!(rejection(&west, "mirror stop dr --force --yes --timeout 1").contains("has no leader"));
-    west.until(|| is_writable(&west, &format!("orders --partition {online}")).then_some(()));
+    // The command first waits for the missing leader, until its timeout.
+    let produce = format!("produce orders --partition {online} --timeout 5");
+    west.until(|| west.run(&produce, "early\n").status.success().then_some(()));
     west.start(2);
     west.ok("mirror stop dr --force --yes");
     assert!(is_writable(&west, &format!("orders --partition {}", 1 - online)));
-    assert_eq!(west.ok("consume orders"), "written\nwritten\n");
+    assert!(west.ok(&format!("consume orders --partition {online}")).starts_with("early\n"));
 }

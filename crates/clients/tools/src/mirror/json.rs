@@ -81,6 +81,7 @@ impl ToJson for Mirror {
                 "task": task_name(sync.task),
                 "broker": broker.0,
                 "last_success_age_ms": sync.last_success_age_ms,
+                "last_round_age_ms": sync.round_age_ms(),
                 "errors": errors.collect::<Value>(),
                 "omitted_errors": sync.faults.omitted,
             })

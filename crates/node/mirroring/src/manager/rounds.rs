@@ -199,9 +199,12 @@ impl<R: Round> Task<R> {
             Impact::Retry => true,
             impact => impact == Impact::Blocker && it.resource.is_none(),
         });
-        if !has_failed {
+        // The planned stop of Milena 0.2.0 sees no delays, and proceeds after a success.
+        let is_delayed = omissions.iter().any(|it| it.impact() == Impact::Delay && it.resource.is_none());
+        if !has_failed && !is_delayed {
             self.report.last_success = Some(self.started);
-        } else if !self.has_failed {
+        }
+        if has_failed && !self.has_failed {
             self.due = self.due.min(now.plus_ms(RETRY_MS));
         }
         self.has_failed = has_failed;

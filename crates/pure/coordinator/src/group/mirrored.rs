@@ -54,9 +54,12 @@ pub struct MirroredOffset {
 
 impl MirroredOffset {
     /// The offset that follows an `earlier` copy; `None` if the source has none.
+    ///
+    /// A copy beyond the source's offset is from before a reset, and says nothing about the output since then.
     #[must_use]
     pub fn after(&self, earlier: Option<Offset>) -> Option<Offset> {
         let limit = if bugs::on("mirror-without-clamp") { self.offset? } else { self.offset?.min(self.high_watermark) };
+        let earlier = earlier.filter(|earlier| Some(*earlier) <= self.offset);
         Some(earlier.map_or(self.safe, |earlier| earlier.max(self.safe)).min(limit))
     }
 

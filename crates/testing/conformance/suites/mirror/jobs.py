@@ -49,7 +49,7 @@ def await_offsets(cluster: Cluster, mirror: str) -> None:
     def has_run() -> bool:
         elapsed_ms = (time.monotonic() - start) * 1000
         syncs = cluster.json("mirror", "describe", mirror)["mirrors"][0]["syncs"]
-        ages = [sync["last_success_age_ms"] for sync in syncs if sync["task"] == "offsets"]
+        ages = [sync["last_round_age_ms"] for sync in syncs if sync["task"] == "offsets"]
         return all(age is not None and age < elapsed_ms for age in ages)
 
     until(f"mirror {mirror} has copied offsets", has_run)

@@ -8,7 +8,8 @@
 //! a lagging mirror still advance. Until then, a group without a copy gets the log start offset.
 //!
 //! Two kinds of topics are not waited for. Those that have failed would hold up all offsets indefinitely, and are
-//! reported. And the topics that a partial stop has released wait only for each other, because the source remains.
+//! reported until they have caught up. And the topics that a partial stop has released wait only for each other,
+//! because the source remains.
 
 use std::sync::Arc;
 
@@ -182,6 +183,8 @@ pub(super) struct Checkpoints {
     /// Since when the newest checkpoint has not been passed, nor any held one.
     stalled_since: Option<Monotonic>,
     absent_since: SortedMap<Arc<str>, Monotonic>,
+    /// The topics that copied offsets may be ahead of.
+    overtaken: SortedSet<Arc<str>>,
 }
 
 impl Checkpoints {
@@ -209,14 +212,23 @@ impl Checkpoints {
         };
         let mut decision =
             Decision { safe: newest.ends.keys().filter(is_safe).cloned().collect(), ..Decision::default() };
-        if let Some(held) = &self.held {
-            let hindrance =
-                positions.standings(held).filter(|(topic, it)| is_awaited(topic, *it)).map(|(_, it)| it).max();
+        self.overtaken.retain(|topic| standings.contains_key(topic));
+        if let Some(held) = &mut self.held {
+            // A job that was reset writes its output again.
+            let SourceGroups { commits, unknown, .. } = &newest.groups;
+            held.groups.commits.retain(|key, before| {
+                unknown.contains(key) || commits.get(key).is_some_and(|now| now.offset >= before.offset)
+            });
+            let open = positions.standings(held).collect::<SortedMap<_, _>>();
+            let hindrance = open.iter().filter(|(topic, it)| is_awaited(topic, **it)).map(|(_, it)| *it).max();
             let is_valid =
                 held.ends.iter().all(|(topic, before)| newest.ends.get(topic).is_none_or(|now| continues(before, now)));
             decision.is_held_safe = is_valid && hindrance.is_none();
             decision.is_held_done = !is_valid || matches!(hindrance, None | Some(Standing::Unbounded));
+            self.overtaken.retain(|topic| !decision.is_held_safe || open.contains_key(topic));
         }
+        let left_out = standings.iter().filter(|(topic, standing)| !is_awaited(topic, **standing));
+        self.overtaken.extend(left_out.map(|(topic, _)| Arc::clone(topic)));
         if awaited.is_empty() || decision.is_held_safe {
             self.stalled_since = None;
         }
@@ -244,9 +256,9 @@ impl Checkpoints {
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Pending, detail)));
         }
         decision.is_waiting = !decision.omissions.is_empty();
-        for (topic, _) in standings.iter().filter(|(_, standing)| **standing == Standing::Failed) {
-            let detail = "committed offsets do not wait for this failed topic; after a forced stop, reset the jobs \
-                          that write to it";
+        for topic in &self.overtaken {
+            let detail = "committed offsets may be ahead of this topic, which they do not wait for while it fails; \
+                          after a forced stop, reset the jobs that write to it";
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Unverified, detail)));
         }
         decision

@@ -14,7 +14,6 @@ use protocol::{
     ErrorCode,
     sorted::SortedMap,
     status::{MirrorFaultKind, Omission},
-    types::Offset,
 };
 use server_common::{PendingResult, Reply};
 
@@ -43,12 +42,19 @@ impl SharesWritten {
     }
 
     fn has(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
-        let effect = |it: &MirroredOffset| {
-            let history = (it.topic_id, it.partition, it.truncated_in, it.replaces_before);
-            (history, it.after(None), it.after(Some(Offset(i64::MAX))))
-        };
+        let effect = |it: &MirroredOffset| (history(it), it.after(None), it.after(it.offset));
         self.0.get(key).is_some_and(|written| written.iter().map(effect).eq(offsets.iter().map(effect)))
     }
+
+    /// Whether the start offsets here may be those from before a failback, whose output may have been truncated.
+    fn is_outdated(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
+        let is_copy = self.0.get(key).is_some_and(|written| history(&written[0]) == history(&offsets[0]));
+        offsets[0].replaces_before.is_some() && !is_copy
+    }
+}
+
+fn history(offset: &MirroredOffset) -> impl PartialEq + use<> {
+    (offset.topic_id, offset.partition, offset.truncated_in, offset.replaces_before)
 }
 
 pub(in crate::manager) struct Writer {
@@ -77,7 +83,7 @@ impl Writer {
         let mut shares = Vec::new();
         for (key, offsets) in by_topic.into_iter().filter(|(key, offsets)| !written.has(key, offsets)) {
             if cx.has_share_groups {
-                let reply = of_group(&key.0).mirror(offsets.clone(), cx.now);
+                let reply = of_group(&key.0).mirror(offsets.clone(), written.is_outdated(&key, &offsets), cx.now);
                 shares.push((key, offsets, reply));
             } else {
                 let fault = fault(MirrorFaultKind::Rejected, "share groups are disabled in this cluster");
@@ -90,8 +96,9 @@ impl Writer {
             source.commits.range(keys.clone()).next().is_some() || source.unknown.range(keys).next().is_some()
         };
         // The source also forgets the offsets of a topic that it has deleted, whose copy stays.
-        for key in written.0.keys().filter(|key| is_share(&key.0) && !has_topic(key) && checkpoint.has_topic(&key.1)) {
-            shares.push((key.clone(), Vec::new(), of_group(&key.0).unmirror(&key.1, cx.now)));
+        let is_deleted = |key: &ShareKey| is_share(&key.0) && !has_topic(key) && checkpoint.has_topic(&key.1);
+        for (key, offsets) in written.0.iter().filter(|(key, _)| is_deleted(key)) {
+            shares.push((key.clone(), Vec::new(), of_group(&key.0).unmirror(offsets.clone(), cx.now)));
         }
         Self { commits: commit(cx, commits), shares }
     }

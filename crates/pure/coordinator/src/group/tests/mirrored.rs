@@ -143,7 +143,7 @@ fn a_copy_stays_between_the_safe_offset_and_the_sources() {
         assert_eq!(skipped(&mut bench, MirroredOffset { safe: Offset(safe), ..source(offset, 99) }), None);
         bench.fetch("t1").0
     });
-    assert_eq!(copies, [3, 20, 20, 10]);
+    assert_eq!(copies, [3, 20, 20, 3], "the last one follows a reset");
 }
 
 #[test]

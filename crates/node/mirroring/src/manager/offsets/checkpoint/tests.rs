@@ -11,7 +11,10 @@ struct Job {
     checkpoints: Checkpoints,
     output: Option<TopicMirror>,
     fault: Option<MirrorFaultKind>,
+    /// How many results it had written when it was reset to the start.
+    reset_at: i64,
     now: Monotonic,
+    listed: Vec<Omission>,
 }
 
 impl Job {
@@ -19,7 +22,8 @@ impl Job {
         let values = [("bootstrap.servers", "a:1"), ("topics.released", released)];
         let values: Configs = values.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let (mirror, output) = (MirrorConfig::new("dr", &values).unwrap(), Some(mirroring()));
-        Self { mirror, checkpoints: Checkpoints::default(), output, fault: None, now: Monotonic::default() }
+        let (checkpoints, now) = Default::default();
+        Self { mirror, checkpoints, output, fault: None, reset_at: 0, now, listed: Vec::new() }
     }
 
     /// A round in which the job has committed `offset`, and as many results. Returns the safe offset, and the most
@@ -32,7 +36,7 @@ impl Job {
         let mut positions = Positions::default();
         let topics = [
             ("in", Some(mirroring()), 100, 100, None),
-            ("out", self.output.clone(), offset, stable_output, self.fault),
+            ("out", self.output.clone(), self.reset_at + offset, stable_output, self.fault),
         ];
         for (name, member, end, stable, fault) in topics {
             let history = member.as_ref().map(|member| History::of(ID, member));
@@ -52,7 +56,8 @@ impl Job {
         }
         let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, self.now);
         let safe = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[])[0].safe.0;
-        (safe, self.checkpoints.conclude(checkpoint, decision).into_iter().max_by_key(Omission::impact))
+        self.listed = self.checkpoints.conclude(checkpoint, decision);
+        (safe, self.listed.iter().max_by_key(|it| it.impact()).cloned())
     }
 }
 
@@ -112,4 +117,25 @@ fn a_held_checkpoint_ends_with_the_history_that_it_was_read_in() {
     job.output = Some(TopicMirror { aligned_at: Some(Timestamp(7)), ..mirroring() });
     assert_eq!(job.round(20, 15).0, 1);
     assert_eq!(job.round(30, 20).0, 20);
+}
+
+#[test]
+fn a_topic_that_had_failed_is_listed_until_it_has_caught_up_with_the_offsets() {
+    let mut job = Job { fault: Some(MirrorFaultKind::Authorization), ..Job::new("") };
+    job.round(10, 5);
+    job.fault = None;
+    let is_listed = [(20, 5), (30, 9), (40, 20)].map(|(offset, output)| {
+        job.round(offset, output);
+        job.listed.iter().any(|it| it.fault.kind == MirrorFaultKind::Unverified)
+    });
+    assert_eq!(is_listed, [true, true, false]);
+}
+
+#[test]
+fn a_held_offset_is_not_safe_after_a_reset() {
+    let mut job = Job::new("");
+    job.round(10, 5);
+    job.reset_at = 10;
+    job.round(4, 5);
+    assert_eq!(job.round(12, 10).0, 1, "the output of the second run is missing");
 }
