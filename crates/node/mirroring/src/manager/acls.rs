@@ -167,8 +167,8 @@ fn calls(
         scope.omissions.extend(coverage::check(expression, "principal", has_match, false));
     }
     if plan.has_yielded {
-        let detail = "the source still mirrors from this cluster, so only the ACLs of this mirror's own topics are \
-                      copied from it; change the others here";
+        let detail = "the source still mirrors from this cluster, or denies DescribeConfigs on a topic that would \
+                      tell, so only the ACLs of this mirror's own topics are copied; change the others here";
         scope.omissions.push(omission(fault(MirrorFaultKind::Differs, detail)));
     }
     // An older source stores such a grant but ignores it, and its ACLs do not show that.

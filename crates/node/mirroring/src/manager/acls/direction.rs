@@ -1,12 +1,13 @@
 //! Decides which way the ACLs flow that belong to no single topic, while two clusters mirror from each other.
 //!
-//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree.
+//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree. If the
+//! source's ACLs hide a topic that it may be copying, a started mirror assumes that it does.
 
 use std::task::{Poll, ready};
 
 use metadata::{
     config::ResourceType,
-    mirror::{TOPIC_CONFIG, TopicMirror, TopicState},
+    mirror::{TOPIC_CONFIG, TopicMirror, TopicState, can_be_mirrored},
 };
 use protocol::{
     ErrorCode,
@@ -39,13 +40,18 @@ enum Purpose {
 pub(in crate::manager) struct Survey {
     requests: Requests<Purpose>,
     copies: Vec<TopicMirror>,
+    /// Whether the mirror has taken over topics, as in a switchover.
+    has_switched: bool,
+    is_denied: bool,
 }
 
 impl Survey {
     pub(super) fn new(cx: &MirrorContext<'_>, scope: &mut Scope) -> Self {
         let mut requests = Requests::default();
         requests.push(Purpose::Topics, request_metadata(cx, &mut scope.client, Target::Any, None));
-        Self { requests, copies: Vec::new() }
+        let members = cx.members(&scope.mirror);
+        let has_switched = members.values().any(|it| it.aligned_at.is_some() || it.state == TopicState::LogAlignment);
+        Self { requests, copies: Vec::new(), has_switched, is_denied: false }
     }
 
     /// Whether this mirror has to yield.
@@ -57,7 +63,7 @@ impl Survey {
             }
         }
         let own = cx.members(&scope.mirror).into_values().collect::<Vec<_>>();
-        Poll::Ready(Ok(yields(&own, &self.copies)))
+        Poll::Ready(Ok(self.has_switched && self.is_denied || yields(&own, &self.copies)))
     }
 
     fn request_states(
@@ -69,16 +75,20 @@ impl Survey {
         let metadata = decode::<MetadataRequest<'_>>(response)?;
         scope.client.update(&metadata)?;
         require_cluster_id(&scope.mirror)?;
-        let names = metadata.topics.iter().filter(|topic| !topic.is_internal).filter_map(|topic| topic.name.as_ref());
+        let listed = metadata.topics.iter().filter_map(|topic| Some(topic.name.as_ref()?.to_text().into_owned()));
+        let names = match self.has_switched {
+            true => cx.image.topics.iter().map(|topic| topic.name.to_string()).collect::<Vec<_>>(),
+            false => listed.collect(),
+        };
         let may_be_copied = |name: &str| {
             let is_a_copy = cx
                 .member(&scope.mirror, name)
                 .is_some_and(|it| matches!(it.state, TopicState::Mirroring | TopicState::Paused));
-            cx.image.topics.id(name).is_some() && !is_a_copy
+            cx.image.topics.id(name).is_some() && can_be_mirrored(name) && !is_a_copy
         };
-        let resources = names.filter(|name| may_be_copied(&name.to_text())).map(|name| DescribeConfigsResource {
+        let resources = names.into_iter().filter(|name| may_be_copied(name)).map(|name| DescribeConfigsResource {
             resource_type: ResourceType::Topic.code(),
-            resource_name: name.clone().into_owned(),
+            resource_name: name.into(),
             configuration_keys: Some(vec![TOPIC_CONFIG.into()]),
         });
         for batch in resources.collect::<Vec<_>>().chunks(BATCH_MAX) {
@@ -100,6 +110,7 @@ impl Survey {
             if is_aligning && ![ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&result.error_code) {
                 return Err(rejected("DescribeConfigs", result.error_code));
             }
+            self.is_denied |= result.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
             let text =
                 result.configs.iter().find(|config| config.name == TOPIC_CONFIG).and_then(|it| it.value.as_ref());
             let member = text.and_then(|text| text.to_text().parse::<TopicMirror>().ok());

@@ -5,8 +5,9 @@
 //! selects `User:*` itself, because otherwise they may be this cluster's own.
 //!
 //! Grants to `User:*` are limited by the denials of every principal, so a mirror that selects it creates them all.
+//! Likewise, a wildcard or prefixed grant comes with the denials that limit it, also for topics that are not mirrored.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use metadata::{
     authorizer::{ANY, EVERYONE, PatternType, Permission, ResourceKind, is_valid_host},
@@ -42,6 +43,12 @@ impl Binding<'_> {
         self.host.to_text().contains('/')
     }
 
+    /// The prefix of the topics that it applies to; `None` if it names one topic, or another kind of resource.
+    fn topic_prefix(&self) -> Option<Cow<'_, str>> {
+        let name = Some(self.resource_name.to_text()).filter(|_| self.resource_type == ResourceKind::Topic.code())?;
+        if self.pattern_type == PatternType::Prefixed.code() { Some(name) } else { (name == ANY).then(Cow::default) }
+    }
+
     fn denies_everyone(&self) -> bool {
         self.is_denial() && self.principal == EVERYONE
     }
@@ -72,15 +79,15 @@ impl Reach<'_> {
         if acl.resource_type != ResourceKind::Topic.code() {
             return shared;
         }
-        let name = acl.resource_name.to_text();
-        if acl.pattern_type != PatternType::Prefixed.code() && name != ANY {
+        let Some(prefix) = &acl.topic_prefix() else {
+            let name = acl.resource_name.to_text();
             return match self.members.get(&*name).map(|member| member.state) {
                 Some(TopicState::Mirroring | TopicState::Paused) => Claim::Full,
                 None if !self.mirror.owns(&name) => Claim::None,
                 _ => shared,
             };
-        }
-        let prefix = if name == ANY { "" } else { &name };
+        };
+        let prefix = &**prefix;
         let covers_member =
             self.members.range(Arc::from(prefix)..).next().is_some_and(|(it, _)| it.starts_with(prefix));
         let may_cover = |it: &Expression| it.prefix().starts_with(prefix) || prefix.starts_with(&it.prefix());
@@ -147,7 +154,23 @@ pub(super) fn plan<'a>(
         plan.contested.extend(rival.map(|other| (principal.into_owned(), Arc::clone(&other.name))));
         rival.is_none()
     };
-    let is_required = |acl: &Binding<'_>| (acl.denies_everyone() || creates_all_denials) && reach.creates_denial(acl);
+    let is_selected = |acl: &Binding<'_>| mirror.acl_principals.matches(&acl.principal.to_text());
+    let wide_grants =
+        source.iter().filter(|acl| !acl.is_denial() && is_selected(acl) && reach.claim(acl) == Claim::Full);
+    let wide_grants =
+        wide_grants.filter_map(|acl| Some((acl.principal.to_text(), acl.topic_prefix()?))).collect::<Vec<_>>();
+    let limits_wide_grant = |acl: &Binding<'_>| {
+        let (name, principal) = (acl.resource_name.to_text(), acl.principal.to_text());
+        // The denials of a released topic were copied while it was mirrored, and are now managed here.
+        let is_foreign = acl.resource_type == ResourceKind::Topic.code() && !mirror.topics_released.contains(&name);
+        let limits = |(grantee, prefix): &(Cow<'_, str>, Cow<'_, str>)| {
+            (*grantee == principal || grantee == EVERYONE || principal == EVERYONE) && name.starts_with(&**prefix)
+        };
+        acl.is_denial() && is_foreign && reach.claim(acl) == Claim::None && wide_grants.iter().any(limits)
+    };
+    let is_required = |acl: &Binding<'_>| {
+        (acl.denies_everyone() || creates_all_denials) && reach.creates_denial(acl) || limits_wide_grant(acl)
+    };
     // Older clusters store invalid hosts. These match no client, and our controller would reject them.
     let new = source.difference(&local).filter(|acl| is_valid_host(&acl.host.to_text()));
     let new = new.filter(|acl| is_required(acl) || owns(acl, false));
@@ -263,6 +286,17 @@ mod tests {
             (Group, "g", [ALL, NONE]),
         ] {
             assert_eq!([false, true].map(|yields| changes(kind, name, yields)), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_wide_grant_comes_with_the_denials_that_limit_it() {
+        let on = |text, name: &'static str| acls(text).map(move |acl| Binding { resource_name: name.into(), ..acl });
+        let members = [("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
+        let reach = Reach { mirror: &mirror("dr", "User:[ab]", "active"), members: &members, yields: false };
+        for (granted, expected) in [("*", "-* -a"), ("t", "")] {
+            let plan = plan(&reach, &[], on("+a", granted).chain(on("-a -b -*", "secret")), acls(""));
+            assert_eq!(plan.new_denials, on(expected, "secret").collect::<Vec<_>>(), "{granted}");
         }
     }
 
