@@ -81,6 +81,33 @@ fn a_partial_stop_releases_its_names_until_a_start_takes_them_back() {
 }
 
 #[test]
+fn a_stopped_mirror_takes_back_only_the_names_that_a_start_asks_for() {
+    let (east, west) = (east(""), west(""));
+    fill(&east, "a.in", 1);
+    create_mirror(&west, "dr", &east, "--topics '.*'");
+    await_records(&west, "a.in", "0\n");
+    west.ok("mirror stop dr --force --yes");
+    west.ok(r"mirror start dr --topics 'a\..*' --yes");
+    assert!(is_writable(&west, "b.new") && !is_writable(&west, "a.in"));
+}
+
+#[test]
+fn a_started_mirror_leaves_shared_acls_alone_if_it_cannot_see_the_opposite_one() {
+    let (east, west) = (east(&format!("{AUTHORIZER}{SUPER_USER}")), west(&format!("{AUTHORIZER}{ALLOW_ALL}")));
+    ["a", "b"].into_iter().for_each(|topic| fill(&east, topic, 1));
+    create_mirror(&west, "dr", &east, "--topics a,b");
+    create_mirror(&east, "back", &west, "--groups ''");
+    ["a", "b"].into_iter().for_each(|topic| await_records(&west, topic, "0\n"));
+    west.ok("mirror stop dr --topics a --force --yes");
+    west.ok("acl add User:ANONYMOUS all topic b --deny");
+    east.ok("acl add User:group read group g");
+    east.ok("mirror start back --topics a --yes");
+    east.ok("mirror alter back --acls User:group");
+    assert!(await_omission(&east, "back", "differs", "").contains("denies DescribeConfigs"));
+    assert!(has_acl(&east, "User:group"));
+}
+
+#[test]
 fn acls_follow_their_topics_and_the_others_flow_one_way() {
     let secured = format!("{AUTHORIZER}{SUPER_USER}");
     let (east, west) = (east(&secured), west(&secured));

@@ -37,8 +37,11 @@ impl StartPlan {
         let mirror = stored_one(admin, name).await?;
         let (own, exclude) = (&mirror.config.topics_include, &mirror.config.topics_exclude);
         let before = &mirror.config.topics_released;
-        let released =
-            Some(patterns.map(|patterns| before.without(patterns)).unwrap_or_default()).filter(|it| it != before);
+        // A stopped mirror has handed over all its names, and takes back only those that are asked for.
+        let handed_over = if mirror.config.phase == Phase::Stopped { &before.with(own) } else { before };
+        let released = patterns.map(|patterns| handed_over.without(patterns)).unwrap_or_default();
+        let takes_names = released != *handed_over;
+        let released = Some(released).filter(|it| it != before);
         let patterns = patterns.unwrap_or(own);
         let all = admin.topics(None).await?;
         let names = all.iter().map(|topic| &topic.name);
@@ -52,7 +55,7 @@ impl StartPlan {
                 Some(current) => return Err(MirrorGuard::OtherMirror { topic, mirror: current.name }.into()),
             }
         }
-        if topics.is_empty() && started.is_empty() && released.is_none() {
+        if topics.is_empty() && started.is_empty() && (released.is_none() || !takes_names) {
             return Err(MirrorGuard::NoTopics.into());
         }
         let (source, include) = (mirror.source().to_owned(), own.union(patterns));

@@ -77,6 +77,8 @@ pub(super) fn plan(
     destination: &Destination,
 ) -> Plan {
     let member = local.and_then(|local| local.member.as_ref()).filter(|member| *member.name == *mirror.name);
+    // Nothing makes a stopped orphan follow the source again, so a new topic of that name there is a conflict.
+    let member = member.filter(|member| member.is_read_only() || !member.is_orphan);
     let at_source = source.member();
     let is_copy_of = |local: &Local<'_>| {
         at_source.as_ref().is_some_and(|it| it.is_read_only() && it.source_topic_id == Some(local.id))
@@ -243,7 +245,8 @@ mod tests {
 
     #[test]
     fn an_existing_topic_is_reported_and_never_taken() {
-        for member in [None, Some(TopicMirror::new("other", TopicState::Mirroring))] {
+        let orphan = TopicMirror { is_orphan: true, ..TopicMirror::new("dr", TopicState::Stopped) };
+        for member in [None, Some(TopicMirror::new("other", TopicState::Mirroring)), Some(orphan)] {
             let local = Local { id: LOCAL_ID, partitions: 1, replicas: 3, member, configs: None };
             let plan = plan(&mirror("active"), &source(), Some(&local));
             assert_eq!(plan.fault.map(|fault| fault.kind), Some(MirrorFaultKind::TopicExists));
