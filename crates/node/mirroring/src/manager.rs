@@ -25,6 +25,7 @@ use std::{
 use coordinator_runtime::Coordinators;
 use metadata::{
     Delta, Image,
+    gate::MilenaVersion,
     image::Configs,
     mirror::{MirrorConfig, TopicMirror, TopicState, split_config_name},
     topic_name::CONSUMER_OFFSETS,
@@ -146,6 +147,8 @@ pub struct MirrorContext<'a> {
     pub controller_waker: &'a Waker,
     pub coordinators: &'a Coordinators,
     pub new_topics: &'a AutoTopicCreationManager,
+    /// Returns the IDs of the quorum's voters.
+    pub voters: &'a dyn Fn() -> Vec<i32>,
     pub has_authorizer: bool,
     pub has_share_groups: bool,
     pub has_remote_storage: bool,
@@ -155,6 +158,12 @@ pub struct MirrorContext<'a> {
 }
 
 impl MirrorContext<'_> {
+    /// Whether a topic's state may have findings, or be an orphan or partly stopped. Milena 0.2.0 drops these fields as
+    /// a broker, and rejects them as a controller.
+    fn is_upgraded(&self) -> bool {
+        MilenaVersion::LATEST.lacked_by(self.image, (self.voters)()).is_empty()
+    }
+
     /// Ready at `deadline`, for which it schedules a step.
     fn sleep_until(&self, deadline: Monotonic) -> Poll<()> {
         if deadline <= self.now.mono {

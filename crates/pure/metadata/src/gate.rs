@@ -39,10 +39,17 @@ impl MilenaVersion {
         level.map_or(Self::NONE, |levels| Self(*levels.end()))
     }
 
-    /// The lowest level among the registered brokers.
+    /// The brokers and voters whose registrations lack this level. A fenced broker counts, because it can be unfenced
+    /// without registering again.
     #[must_use]
-    pub fn of_brokers(image: &Image) -> Self {
-        image.cluster.brokers.values().map(|broker| Self::of(&broker.features)).min().unwrap_or(Self::NONE)
+    pub fn lacked_by(self, image: &Image, voters: impl IntoIterator<Item = i32>) -> Vec<BrokerId> {
+        let brokers = image.cluster.brokers.values().map(|broker| (broker.id, &broker.features));
+        let voters = voters.into_iter().filter_map(|id| image.cluster.controllers.get(&id));
+        let nodes = brokers.chain(voters.map(|voter| (BrokerId(voter.id), &voter.features)));
+        let mut ids: Vec<_> = nodes.filter(|(_, features)| Self::of(features) < self).map(|(id, _)| id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids
     }
 
     /// What this version adds to its registration. Apache Kafka accepts an unknown feature whose range includes 0.
@@ -84,20 +91,6 @@ impl Requirement {
         }
         let level = MilenaVersion::MIRRORS_AND_RACKS;
         gated.into_iter().map(|config| Self { level, resource: resource.clone(), config }).collect()
-    }
-
-    /// The brokers and voters whose registrations lack the level. A fenced broker counts, because it can be unfenced
-    /// without registering again.
-    #[must_use]
-    pub fn unmet_by(&self, image: &Image, voters: impl IntoIterator<Item = i32>) -> Vec<BrokerId> {
-        let brokers = image.cluster.brokers.values().map(|broker| (broker.id, &broker.features));
-        let voters = voters.into_iter().filter_map(|id| image.cluster.controllers.get(&id));
-        let nodes = brokers.chain(voters.map(|voter| (BrokerId(voter.id), &voter.features)));
-        let mut ids: Vec<_> =
-            nodes.filter(|(_, features)| MilenaVersion::of(features) < self.level).map(|(id, _)| id).collect();
-        ids.sort_unstable();
-        ids.dedup();
-        ids
     }
 }
 

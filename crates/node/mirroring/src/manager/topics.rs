@@ -236,7 +236,7 @@ fn calls(
     for (name, member) in members.iter().filter(|(name, _)| probes.is_absent(name)) {
         scope.omissions.push(findings::orphan(name));
         let mut selecting = scope.mirror.topics_include.iter().filter(|expression| expression.matches(name));
-        if member.state != TopicState::LogAlignment || selecting.any(is_reversed) {
+        if (member.state != TopicState::LogAlignment || selecting.any(is_reversed)) && cx.is_upgraded() {
             protocol::mark!("mirror.keeps-orphan");
             altered.push(set_state(name, &TopicMirror { is_orphan: true, ..member.next(member.state) }));
         }

@@ -8,10 +8,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use metadata::{
-    gate::MilenaVersion,
-    mirror::{TopicMirror, TopicState},
-};
+use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     messages::incremental_alter_configs::AlterConfigsResource,
     sorted::{SortedMap, SortedSet},
@@ -137,9 +134,7 @@ fn transition(
         return Some(set_state(name, &next));
     }
     let has_progress = unsettled.len() < member.unfinished.as_ref().map_or(topic.partitions.len(), SortedSet::len);
-    // An earlier release would reset the producers of a finished partition again.
-    let is_supported =
-        unsettled.len() <= UNFINISHED_MAX && MilenaVersion::of_brokers(cx.image) >= MilenaVersion::LATEST;
+    let is_supported = unsettled.len() <= UNFINISHED_MAX && cx.is_upgraded();
     let partial = TopicMirror { unfinished: Some(unsettled), ..member.next(member.state) };
     (member.state == TopicState::Stopping && is_late && has_progress && is_supported).then(|| set_state(name, &partial))
 }

@@ -28,7 +28,7 @@ impl Controller {
     ) -> Result<(), GateError> {
         let (image, known) = (self.image(), Requirement::all_of(resource, before));
         for required in Requirement::all_of(resource, after).into_iter().filter(|it| !known.contains(it)) {
-            if let Some(&node) = required.unmet_by(image, self.voters.iter().copied()).first() {
+            if let Some(&node) = required.level.lacked_by(image, self.voters.iter().copied()).first() {
                 return Err(GateError::Outdated { node, config: required.config });
             }
             // If the cluster already depends on the level, a voter that never started must not block more topics.

@@ -110,7 +110,7 @@ fn outdated_nodes(node: &Node) -> Option<protocol::status::OutdatedNodes> {
     let image = node.image();
     let required = image.configs.requirement()?;
     // This must not wait for the metadata log, whose disk may have stalled.
-    let nodes = required.unmet_by(&image, node.quorum.last_overview().voters.iter().map(|(id, _)| id.0));
+    let nodes = required.level.lacked_by(&image, node.quorum.last_overview().voters.iter().map(|(id, _)| id.0));
     let (config, resource) = (required.config.clone(), required.resource.to_string());
     (!nodes.is_empty()).then_some(protocol::status::OutdatedNodes { nodes, config, resource })
 }

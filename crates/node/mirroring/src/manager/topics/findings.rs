@@ -5,10 +5,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use metadata::{
-    gate::MilenaVersion,
-    mirror::{FindingKind, TopicMirror},
-};
+use metadata::mirror::{FindingKind, TopicMirror};
 use protocol::{
     status::{MirrorFaultKind, Omission},
     types::OffsetRange,
@@ -51,8 +48,7 @@ impl Recorder {
                 }
                 changes.extend((next.findings != member.findings).then(|| set_state(&name, &next)));
             }
-            // An earlier release would drop the findings with its next change.
-            if MilenaVersion::of_brokers(cx.image) >= MilenaVersion::LATEST {
+            if cx.is_upgraded() {
                 self.calls = ControllerCall::alter_configs(&changes).collect();
             }
             self.leaders = None;

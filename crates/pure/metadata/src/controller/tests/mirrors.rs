@@ -10,7 +10,7 @@ use protocol::{
 
 use super::*;
 use crate::{
-    config::{ResourceType, describe},
+    config::{Overrides, ResourceType, describe},
     controller::mirrors::MirrorPartitions,
     mirror::{MirrorConfig, TOPIC_CONFIG, TopicMirror, TopicState, config_name},
 };
@@ -354,4 +354,20 @@ fn a_broker_without_mirrors_never_meets_a_read_only_topic() {
     assert_eq!(world.set_mirror("t", "name=dr,state=LOG_ALIGNMENT,revision=4"), INVALID);
     assert_eq!(world.alter_one(of_mirror("dr", &[(crate::mirror::keys::PHASE, Some("active"))])).0, INVALID);
     assert_eq!(world.alter_one(of_mirror("other", &[SERVERS])).0, INVALID);
+}
+
+#[test]
+fn an_existing_mirror_moves_the_producer_ids_once_with_its_next_change() {
+    let mut world = World::mirroring();
+    let image = world.controller.image().clone();
+    world.controller = Controller::resume(NODE.0, Overrides::new(), image).with_cluster_id("west");
+    let start = crate::controller::producer_ids::own_range_start("west");
+    let next_id = |world: &World| world.controller.image().next_producer_id.map(|next| next.id);
+    assert_eq!(next_id(&world), None);
+    assert_eq!(world.alter_one(of_topic("t", Some("name=dr,state=STOPPING,revision=2"))).0, OK);
+    assert_eq!(next_id(&world), Some(start));
+    let outcome = world.controller.allocate_producer_ids(NODE, world.epoch(1)).unwrap();
+    assert_eq!(world.apply(outcome), start..start + 1000);
+    assert_eq!(world.alter_one(of_topic("t", Some("name=dr,state=STOPPED,revision=3"))).0, OK);
+    assert_eq!(next_id(&world), Some(start + 1000));
 }
