@@ -114,12 +114,12 @@ fn acls_follow_their_topics_and_the_others_flow_one_way() {
     ["a", "b"].into_iter().for_each(|topic| fill(&east, topic, 1));
     west.ok("acl add User:local read topic own");
     east.ok("acl add User:first read topic a");
-    create_mirror(&west, "dr", &east, "--topics a,b --acls 'User:.*'");
+    create_mirror(&west, "dr", &east, "--topics 'a.*,b' --acls 'User:.*'");
     create_mirror(&east, "back", &west, "--acls 'User:.*'");
     west.until(|| has_acl(&west, "User:first").then_some(()));
     await_records(&west, "a", "0\n");
-    east.ok("mirror start back --topics a --yes");
-    west.ok("mirror stop dr --topics a --yes");
+    east.ok("mirror start back --topics 'a.*' --yes");
+    west.ok("mirror stop dr --topics 'a.*' --yes");
     east.until(|| (state(&east, "back", "a") == "MIRRORING").then_some(()));
 
     // With dr paused, only back could change anything.
@@ -127,7 +127,8 @@ fn acls_follow_their_topics_and_the_others_flow_one_way() {
     east.ok("acl add User:topic read topic b");
     east.ok("acl add User:group read group g");
     west.ok("acl add User:moved read topic a");
-    east.until(|| has_acl(&east, "User:moved").then_some(()));
+    west.ok("acl add User:prefix read topic a --prefix");
+    east.until(|| ["User:moved", "User:prefix"].into_iter().all(|it| has_acl(&east, it)).then_some(()));
     assert!(await_omission(&east, "back", "differs", "").contains("change the others here"));
     west.ok("mirror resume dr");
     west.until(|| ["User:topic", "User:group"].into_iter().all(|it| has_acl(&west, it)).then_some(()));

@@ -2,12 +2,13 @@
 
 use std::{
     collections::VecDeque,
+    sync::Arc,
     task::{Poll, ready},
 };
 
 use metadata::{
     MetadataVersion,
-    mirror::{MirrorConfig, Phase},
+    mirror::{MirrorConfig, Phase, TopicMirror, TopicState},
 };
 use protocol::{
     messages::{
@@ -160,7 +161,14 @@ fn calls(
         operation: acl.operation,
         permission_type: acl.permission_type,
     });
-    let reach = Reach { mirror: &scope.mirror, members: &cx.members(&scope.mirror), yields };
+    let members = cx.members(&scope.mirror);
+    let is_other = |name: &Arc<str>| {
+        let follows =
+            members.get(name).is_some_and(|it| matches!(it.state, TopicState::Mirroring | TopicState::Paused));
+        !follows && TopicMirror::of_topic(cx.image, name).is_none_or(|it| !it.is_orphan)
+    };
+    let others = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
+    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, yields };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
         let has_match = bindings(listings).any(|acl| expression.matches(&acl.principal.to_text()));

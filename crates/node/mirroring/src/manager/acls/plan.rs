@@ -58,6 +58,8 @@ impl Binding<'_> {
 pub(super) struct Reach<'a> {
     pub(super) mirror: &'a MirrorConfig,
     pub(super) members: &'a Members,
+    /// This cluster's topics that do not follow the source, except orphans.
+    pub(super) others: &'a SortedSet<Arc<str>>,
     /// Whether the source's own mirror [decides](super::direction) about ACLs that belong to no single topic.
     pub(super) yields: bool,
 }
@@ -91,9 +93,14 @@ impl Reach<'_> {
         let covers_member =
             self.members.range(Arc::from(prefix)..).next().is_some_and(|(it, _)| it.starts_with(prefix));
         let may_cover = |it: &Expression| it.prefix().starts_with(prefix) || prefix.starts_with(&it.prefix());
+        let covers_other = self.others.range(Arc::from(prefix)..).next().is_some_and(|it| it.starts_with(prefix));
+        let new_name = format!("{prefix}x");
+        let is_released = self.mirror.topics_released.contains(&new_name) && !prefix.is_empty();
         match () {
-            () if covers_member || self.mirror.owns(prefix) || self.mirror.owns(&format!("{prefix}x")) => shared,
-            () if self.mirror.topics_released.contains(&format!("{prefix}x")) && !prefix.is_empty() => Claim::None,
+            // The prefix of an application follows its topics, like their own ACLs.
+            () if covers_member && !covers_other && self.mirror.owns(&new_name) => Claim::Full,
+            () if !covers_member && is_released => Claim::None,
+            () if covers_member || self.mirror.owns(prefix) || self.mirror.owns(&new_name) => shared,
             () if self.mirror.topics_include.iter().any(may_cover) => Claim::Denial { has_yielded: false },
             () => Claim::None,
         }
@@ -214,7 +221,7 @@ mod tests {
     /// The principals of the four steps, and the contested ones.
     fn steps(mirrors: &[Arc<MirrorConfig>], source: &str, local: &str) -> String {
         let plan = plan(
-            &Reach { mirror: &mirrors[0], members: &Members::new(), yields: false },
+            &Reach { mirror: &mirrors[0], members: &Members::new(), others: &SortedSet::new(), yields: false },
             mirrors,
             acls(source),
             acls(local),
@@ -248,7 +255,12 @@ mod tests {
     fn ranges_are_copied_but_invalid_hosts_are_not() {
         let hosts = acls("-a -b").zip(["10.0.0.0/8", "localhost/8"]);
         let source = hosts.map(|(acl, host)| Binding { host: host.into(), ..acl }).collect::<Vec<_>>();
-        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members: &Members::new(), yields: false };
+        let reach = Reach {
+            mirror: &mirror("dr", "User:.*", "active"),
+            members: &Members::new(),
+            others: &SortedSet::new(),
+            yields: false,
+        };
         let plan = plan(&reach, &[], source.iter().cloned(), acls(""));
         assert_eq!(plan.new_denials, source[..1]);
     }
@@ -264,8 +276,10 @@ mod tests {
                 ..acl
             })
         };
-        let members = [("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members: &members, yields };
+        let members =
+            ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
+        let (members, others) = (&members.into(), &["shop.b.2".into()].into());
+        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, yields };
         let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
         [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
     }
@@ -281,6 +295,8 @@ mod tests {
             (Topic, "own", [NONE, NONE]),
             (Topic, "own.", [NONE, NONE]),
             (Topic, "shop.later", [ALL, DENIAL]),
+            (Topic, "shop.a.", [ALL, ALL]),
+            (Topic, "shop.b.", [ALL, DENIAL]),
             (Topic, "shop.", [ALL, DENIAL]),
             (Topic, "*", [ALL, DENIAL]),
             (Group, "g", [ALL, NONE]),
@@ -293,7 +309,12 @@ mod tests {
     fn a_wide_grant_comes_with_the_denials_that_limit_it() {
         let on = |text, name: &'static str| acls(text).map(move |acl| Binding { resource_name: name.into(), ..acl });
         let members = [("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        let reach = Reach { mirror: &mirror("dr", "User:[ab]", "active"), members: &members, yields: false };
+        let reach = Reach {
+            mirror: &mirror("dr", "User:[ab]", "active"),
+            members: &members,
+            others: &SortedSet::new(),
+            yields: false,
+        };
         for (granted, expected) in [("*", "-* -a"), ("t", "")] {
             let plan = plan(&reach, &[], on("+a", granted).chain(on("-a -b -*", "secret")), acls(""));
             assert_eq!(plan.new_denials, on(expected, "secret").collect::<Vec<_>>(), "{granted}");
