@@ -83,7 +83,7 @@ impl Guard for MirrorGuard {
             Self::WouldNotRecopy { mirror, .. } => {
                 format!("include it with `milena mirror alter {mirror} --topics PATTERNS`, and resume the mirror")
             }
-            Self::ActiveGroup(_) => "stop its consumers, and try again".into(),
+            Self::ActiveGroup(_) => "stop its consumers, or wait until their sessions expire, and try again".into(),
             Self::UnstableOffsets(_) => {
                 "find it with `milena transaction list`, and try again once it has ended".into()
             }

@@ -41,7 +41,7 @@ pub(super) fn print_start(out: &mut Out, plan: &StartPlan) -> Result<()> {
     ))?;
     if !plan.orphans.is_empty() {
         out.line(format!(
-            "It leaves out {}, which the source has deleted.",
+            "It leaves out {}, which the source did not have.",
             topics(&plan.orphans.iter().collect::<Vec<_>>())
         ))?;
     }

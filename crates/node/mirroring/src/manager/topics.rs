@@ -234,7 +234,7 @@ fn calls(
         !copies.any(|(name, _)| expression.matches(name)) && mirroring.any(|(name, _)| expression.matches(name))
     };
     for (name, member) in members.iter().filter(|(name, _)| probes.is_absent(name)) {
-        scope.omissions.push(findings::orphan(name));
+        scope.omissions.push(findings::orphan(name, member));
         let mut selecting = scope.mirror.topics_include.iter().filter(|expression| expression.matches(name));
         if (member.state != TopicState::LogAlignment || selecting.any(is_reversed)) && cx.is_upgraded() {
             protocol::mark!("mirror.keeps-orphan");

@@ -257,7 +257,7 @@ impl Checkpoints {
         }
         decision.is_waiting = !decision.omissions.is_empty();
         for topic in &self.overtaken {
-            let detail = "committed offsets may be ahead of this topic, which they do not wait for while it fails; \
+            let detail = "committed offsets have not waited for this topic while it was failed or missing here; \
                           after a forced stop, reset the jobs that write to it";
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Unverified, detail)));
         }

@@ -5,7 +5,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use metadata::mirror::{FindingKind, TopicMirror};
+use metadata::mirror::{FindingKind, TopicMirror, TopicState};
 use protocol::{
     status::{MirrorFaultKind, Omission},
     types::OffsetRange,
@@ -62,8 +62,15 @@ impl Recorder {
     }
 }
 
-pub(super) fn orphan(topic: &str) -> Omission {
-    let detail = "the source does not have this topic; its copy is kept until you delete it";
+pub(super) fn orphan(topic: &str, member: &TopicMirror) -> Omission {
+    let detail = match member.state {
+        // It was never compared, so the source may never have had it.
+        TopicState::LogAlignment => {
+            "the source does not have this topic, so its records are only here; if it is still in use, make it \
+             writable with `milena mirror stop --topics`"
+        }
+        _ => "the source does not have this topic; its copy is kept until you delete it",
+    };
     omission_in(topic, topic, fault(MirrorFaultKind::TopicDeleted, detail))
 }
 
@@ -87,5 +94,5 @@ fn omissions(topic: &str, member: &TopicMirror) -> Vec<Omission> {
         };
         Some(omission_in(topic, &format!("{topic}-{partition}"), fault(kind, detail)))
     });
-    findings.chain(member.is_orphan.then(|| orphan(topic))).collect()
+    findings.chain(member.is_orphan.then(|| orphan(topic, member))).collect()
 }

@@ -94,11 +94,13 @@ pub(super) fn plan(
         (Some(local), None) if is_copy_of(local) || !mirror.owns(name) => Ok(Plan::default()),
         (_, _) if is_orphan => Err(fault(
             MirrorFaultKind::TopicDeleted,
-            "the source only keeps a copy of a deleted topic; to mirror it, delete its config milena.mirror there",
+            "the topic is an orphan at the source, because this cluster did not have it; to copy it, make it writable \
+             there and delete its config milena.mirror",
         )),
-        (Some(_), None) => {
-            Err(fault(MirrorFaultKind::TopicExists, "a topic with this name exists here, and is not in this mirror"))
-        }
+        (Some(_), None) => Err(fault(
+            MirrorFaultKind::TopicExists,
+            "a topic with this name exists here, and does not follow the source",
+        )),
         (None, _) if !mirror.owns(name) => {
             Err(fault(MirrorFaultKind::Differs, "a partial stop has released this name, so the topic is not copied"))
         }
