@@ -2,7 +2,7 @@
 //! after all have died or were stopped one after the other. In place of each there is an empty one, newly formatted, or
 //! an old copy.
 
-use protocol::types::{Timestamp, Uuid};
+use protocol::types::{BrokerId, Timestamp, Uuid};
 use quorum::{Formatter, InitialVoters, format};
 use std::path::Path;
 
@@ -30,6 +30,8 @@ const STOP_TIMEOUT_NS: u64 = 30_000_000_000;
 pub(crate) struct Backup {
     pub(super) disk: FaultDisk,
     held: Vec<((usize, usize), Held)>,
+    /// The voters that its metadata log names.
+    voters: Vec<(BrokerId, Uuid)>,
     /// Whether it may have corrupt files. Such a replica comes back through `Harm::RestoreBackup`, which tracks them.
     is_corrupt: bool,
 }
@@ -101,7 +103,8 @@ impl World {
         let held = partitions.filter(|_| has_replayed).collect();
         let is_corrupt =
             self.hosts[host].has_lost_an_end || self.replicas.iter().any(|log| log.hosts[host].was_corrupted);
-        self.hosts[host].backup = Some(Backup { disk: self.hosts[host].disk.fork(), held, is_corrupt });
+        let (disk, voters) = (self.hosts[host].disk.fork(), self.hosts[host].known_voters());
+        self.hosts[host].backup = Some(Backup { disk, held, voters, is_corrupt });
     }
 
     /// Another disk takes the place of one whose node is down: an old copy, if there is one, or an empty one.

@@ -6,7 +6,8 @@
 //! replace the others.
 //!
 //! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
-//! committed metadata, and if its second vote in an epoch cannot elect a second leader.
+//! committed metadata, also among the voters that the copy names, and if its second vote in an epoch cannot elect a
+//! second leader.
 
 use metadata::{Image, topic_name::REMOTE_LOG_METADATA};
 use protocol::types::{BrokerId, Uuid};
@@ -46,10 +47,12 @@ impl<'a> DiskLoss<'a> {
     /// `None` if the disk must not be lost. The `covered` topics have to survive that anyway.
     pub(super) fn replacement(&self, covered: &[Uuid]) -> Option<Replacement> {
         let complete = self.complete_voters();
-        if complete == 0 || !self.leaves_majority() || !self.leaves_partitions(covered) {
+        if complete.is_empty() || !self.leaves_majority() || !self.leaves_partitions(covered) {
             return None;
         }
-        let has_to_remember = self.voter_count() - complete >= self.majority() || self.may_elect_second_leader();
+        let has_to_remember = self.voter_count() - complete.len() >= self.majority()
+            || self.may_elect_among_old_voters(&complete)
+            || self.may_elect_second_leader();
         Some(if has_to_remember { Replacement::Empty } else { Replacement::EmptyOrOldCopy })
     }
 
@@ -73,15 +76,27 @@ impl<'a> DiskLoss<'a> {
         self.voters().filter(|other| *other != self.host)
     }
 
-    /// How many other voters have all metadata that may be committed.
-    fn complete_voters(&self) -> usize {
+    /// Whether the voters that the old copy names have a majority without any of the `complete` ones.
+    fn may_elect_among_old_voters(&self, complete: &[usize]) -> bool {
+        let Some(backup) = self.world.hosts[self.host].backup.as_ref().filter(|_| self.world.joins) else {
+            return false;
+        };
+        let outdated = (0..self.logs.len()).filter(|host| !complete.contains(host));
+        let is_named = |host: &usize| backup.voters.iter().any(|(id, _)| host_of(*id) == *host);
+        let has_changed = backup.voters.len() != self.world.voters.len()
+            || backup.voters.iter().any(|voter| !self.world.voters.contains(voter));
+        has_changed && outdated.filter(is_named).count() > backup.voters.len() / 2
+    }
+
+    /// The other voters that have all metadata that may be committed.
+    fn complete_voters(&self) -> Vec<usize> {
         let reach = |host: usize| self.durable[host].metadata_reach();
         let mut reaches: Vec<_> = self.voters().map(reach).collect();
         reaches.sort_unstable();
         // What is committed, a majority has. What this one alone has may be committed by what it said before it died.
         let committed = reaches.len().checked_sub(self.majority()).map(|least| reaches[least]);
         let needed = committed.into_iter().fold(reach(self.host), Ord::max);
-        self.other_voters().filter(|other| reach(*other) >= needed).count()
+        self.other_voters().filter(|other| reach(*other) >= needed).collect()
     }
 
     /// Whether the other disks can elect a controller.
