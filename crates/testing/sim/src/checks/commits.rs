@@ -32,9 +32,11 @@ impl World {
             self.follow_commits(host, log, partition)?;
         }
         let committed = &mut self.history.ledger.logs[log];
+        // The log of a replaced leader may start beyond the end to which an operator has since truncated a mirror.
+        let is_replaced = committed.is_mirrored && committed.last_leader_epoch > Some(epoch);
         // The leaders of these trim their logs without a request. `mirrors::ledger` checks that of a mirror.
         if leads && (committed.is_mirrored || [REMOTE_LOG_METADATA, SHARE_GROUP_STATE].contains(&&*committed.name)) {
-            committed.start_at(partition.log_start().0);
+            committed.start_at(partition.log_start().0.min(if is_replaced { committed.end() } else { i64::MAX }));
         } else if committed.is_size_limited {
             // Each replica applies `retention.bytes` to its own segments.
             committed.start_at(partition.log_start().0.min(committed.end()));
