@@ -93,12 +93,13 @@ def switchover_disaster_failback() -> str:
     require(stranded, "no records were stranded")
     verify(west, [*ledgers, second])
     west.run("mirror", "recover", "dr", "--truncate", "--yes")
-    # The forced stop aborted the transaction that was open, if any, although its producer saw it commit.
-    torn = {value.rsplit(b"-", 1)[0] for place, value in second.acknowledged.items() if place[0] == "payments"}
-    on_east = {record[0] for record in read_all(east.client, "payments").values()}
-    torn = {name for name in torn if any(name + b"-%d" % part not in on_east for part in range(4))}
-    lost = {place for place, value in second.acknowledged.items() if value.rsplit(b"-", 1)[0] in torn} - stranded
-    require(len(lost) <= 4, f"{len(lost)} records before the divergence are missing")
+    # In each partition, the forced stop aborted the transaction that was open there, although its producer saw it
+    # commit. Partitions lag by different amounts, so these may be several transactions.
+    on_east = read_all(east.client, "payments")
+    payments = sorted(place for place in second.acknowledged.keys() - stranded if place[0] == "payments")
+    transactions = {place: second.acknowledged[place].rsplit(b"-", 1)[0] for place in payments}
+    last = {place[:2]: transactions[place] for place in payments}
+    lost = {place for place in payments if place not in on_east and transactions[place] == last[place[:2]]}
     second.acknowledged = {place: it for place, it in second.acknowledged.items() if place not in stranded | lost}
     wait_for_states(west, "dr", {"MIRRORING"})
     crash(west, 2, load)

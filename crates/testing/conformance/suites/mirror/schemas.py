@@ -4,7 +4,7 @@ import json
 from typing import Any
 from urllib.request import Request, urlopen
 
-from testkit import LIMIT, expect_in, free_port, until
+from testkit import LIMIT, free_port, until
 
 from nodes import Cluster, require
 
@@ -43,10 +43,7 @@ def schemas_after_failback() -> str:
 
     old.run("mirror", "create", "back", "--source", new.bootstrap)
     old.run("mirror", "start", "back", "--topics", ".*", "--yes")
-    succeeds, message = old.attempt("mirror", "recover", "back", "--truncate", "--yes")
-    require(not succeeds and "_schemas" in old.run("topic", "list"), "a topic was deleted that cannot be copied yet")
-    expect_in("--topics stranded", message)
-    old.run("mirror", "stop", "back", "--force", "--topics", "stranded", "--yes")
     old.run("mirror", "recover", "back", "--truncate", "--yes")
     serves("old", 2, "string")
+    require("stranded" in old.run("topic", "list"), "a topic that only this cluster has was deleted")
     return ""
