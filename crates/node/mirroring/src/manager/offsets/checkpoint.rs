@@ -207,9 +207,9 @@ impl Checkpoints {
         let awaited = awaited.map(|(topic, _)| *topic).collect::<Vec<_>>();
         let is_released = |topic: &str| mirror.topics_released.contains(topic);
         let has_released = !awaited.iter().any(|topic| is_released(topic));
-        let is_safe = |topic: &&Arc<str>| {
-            awaited.is_empty() || bugs::on("mirror-without-checkpoint") || has_released && is_released(topic)
-        };
+        // A checkpoint would hide the missing clamp.
+        let never_waits = bugs::on("mirror-without-checkpoint") || bugs::on("mirror-without-clamp");
+        let is_safe = |topic: &&Arc<str>| awaited.is_empty() || never_waits || has_released && is_released(topic);
         let mut decision =
             Decision { safe: newest.ends.keys().filter(is_safe).cloned().collect(), ..Decision::default() };
         self.overtaken.retain(|topic| standings.contains_key(topic));
