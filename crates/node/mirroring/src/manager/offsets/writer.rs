@@ -12,7 +12,7 @@ use coordinator::{
 use coordinator_runtime::ShareOffsets;
 use protocol::{
     ErrorCode,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     status::{MirrorFaultKind, Omission},
 };
 use server_common::{PendingResult, Reply};
@@ -48,12 +48,12 @@ impl SharesWritten {
 
     /// Whether the start offsets here may be those from before a failback, whose output may have been truncated.
     fn is_outdated(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
-        let is_copy = self.0.get(key).is_some_and(|written| history(&written[0]) == history(&offsets[0]));
-        offsets[0].replaces_before.is_some() && !is_copy
+        let written = self.0.get(key).into_iter().flatten().map(history).collect::<SortedSet<_>>();
+        offsets.iter().any(|it| it.replaces_before.is_some() && !written.contains(&history(it)))
     }
 }
 
-fn history(offset: &MirroredOffset) -> impl PartialEq + use<> {
+fn history(offset: &MirroredOffset) -> impl Ord + use<> {
     (offset.topic_id, offset.partition, offset.truncated_in, offset.replaces_before)
 }
 
@@ -193,4 +193,31 @@ fn explain((group, topic, reason): &Skipped) -> Omission {
         ),
     };
     omission_in(topic, group, fault(kind, detail))
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::types::{Offset, Timestamp, Uuid};
+
+    use super::*;
+
+    #[test]
+    fn after_a_failback_start_offsets_are_outdated_until_all_of_them_were_copied() {
+        let offsets = [0, 1].map(|partition| MirroredOffset {
+            group: "g".into(),
+            topic: "t".into(),
+            partition,
+            offset: Some(Offset(9)),
+            safe: Offset::ZERO,
+            metadata: Box::default(),
+            topic_id: Uuid::ZERO,
+            high_watermark: Offset(9),
+            revision: 1,
+            truncated_in: None,
+            replaces_before: Some(Timestamp(1)),
+        });
+        let key: ShareKey = ("g".into(), "t".into());
+        let written = |count| SharesWritten([(key.clone(), offsets[..count].to_vec())].into());
+        assert_eq!([0, 1, 2].map(|count| written(count).is_outdated(&key, &offsets)), [true, true, false]);
+    }
 }
