@@ -6,7 +6,7 @@
 //! - `start`, `stop`, `recover`: the plans that do so.
 
 use client::admin::{ConfigChange, ConfigOp, ConfigResource, ResourceType};
-use metadata::mirror::{Phase, Released, config_name, keys};
+use metadata::mirror::{Phase, config_name, keys};
 use protocol::types::BrokerId;
 use tools_common::{Guard, Operation, RequiredAcl, human};
 
@@ -119,8 +119,4 @@ fn config_change(name: String, value: Option<String>) -> ConfigChange {
 
 fn phase_change(mirror: &str, phase: Phase) -> ConfigChange {
     config_change(config_name(mirror, keys::PHASE), Some(phase.name().to_owned()))
-}
-
-fn released_change(mirror: &str, released: &Released) -> ConfigChange {
-    config_change(config_name(mirror, keys::TOPICS_RELEASED), released.to_config())
 }

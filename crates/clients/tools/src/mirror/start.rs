@@ -8,9 +8,9 @@ use serde_json::{Value as Json, json};
 use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
 
 use super::{
-    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change, released_change,
+    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
     report::{memberships, stored_one},
-    transition::{confirm, update},
+    transition::{confirm, set_released, update},
 };
 
 #[derive(Debug)]
@@ -81,8 +81,10 @@ impl StartPlan {
         };
         let revisions = update(admin, self.topics.iter().chain(&self.started).cloned().collect(), next).await?;
         let include = config_change(config_name(name, keys::TOPICS_INCLUDE), Some(self.include.clone()));
-        let mut settings = vec![include, phase_change(name, Phase::Active)];
-        settings.extend(self.released.iter().map(|released| released_change(name, released)));
+        if let Some(released) = &self.released {
+            set_released(admin, name, released).await?;
+        }
+        let settings = [include, phase_change(name, Phase::Active)];
         admin.alter_configs(&cluster_defaults(), &settings, false).await.requires(acls_to_change())?;
         confirm(admin, name, &revisions, self.timeout, progress, |_, _| None).await.map(drop)
     }

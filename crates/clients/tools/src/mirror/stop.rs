@@ -2,29 +2,24 @@
 
 use std::{convert::Infallible, ops::Range, time::Duration};
 
-use client::{
-    Admin,
-    admin::{AdminError, Refusal},
-};
+use client::Admin;
 use metadata::mirror::{
     Omissions, Patterns, Phase, Released, TopicMirror, TopicState,
     readiness::{Awaited, Next, Observation, PlannedStop, QUIET_MS, StopBlocker, stop_blocker},
 };
 use protocol::{
-    ErrorCode,
     sorted::SortedSet,
     status::{Impact, MirrorFaultKind, SyncTask},
     types::{Monotonic, Offset, TopicPartition},
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
-use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
+use tools_common::{Change, Error, Plan, Progress, ToJson, Value, cancellable};
 
 use super::{
-    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, PartitionState, Waiting, acls_to_change, cluster_defaults,
-    released_change,
+    Mirror, MirrorGuard, MirrorPartition, MirrorTopic, PartitionState, Waiting,
     report::{self, describe_one},
-    transition::{confirm, poll, reasons, set_phase, update},
+    transition::{confirm, poll, reasons, set_phase, set_released, update},
 };
 
 /// A partition as it was last seen before the stop.
@@ -171,7 +166,7 @@ impl StopPlan {
                 false => self.catch_up(admin, progress).await?,
             };
             if let Some(released) = self.released.as_ref().filter(|it| **it != mirror.config.topics_released) {
-                self.set_released(admin, released).await?;
+                set_released(admin, &self.mirror, released).await?;
             }
             let topics = self.record(&mirror);
             self.is_applied = true;
@@ -195,14 +190,6 @@ impl StopPlan {
         }
     }
 
-    /// A cluster of an earlier release does not know the setting, and keeps reserving the names.
-    async fn set_released(&self, admin: &Admin, released: &Released) -> Result<(), Error> {
-        match admin.alter_configs(&cluster_defaults(), &[released_change(&self.mirror, released)], false).await {
-            Err(AdminError::Refused(refusal)) if is_unknown_setting(&refusal) => Ok(()),
-            result => result.requires(acls_to_change()),
-        }
-    }
-
     /// Waits until a planned stop is safe. If it gives up, the mirror keeps all its names.
     async fn catch_up(&self, admin: &Admin, progress: &dyn Progress<Waiting>) -> Result<Mirror, Error> {
         let (mut stop, deadline) = (PlannedStop::new(self.patterns.clone()), Instant::now() + self.timeout);
@@ -212,11 +199,11 @@ impl StopPlan {
             return Ok(mirror);
         }
         if let Some(released) = &self.released {
-            self.set_released(admin, released).await?;
+            set_released(admin, &self.mirror, released).await?;
         }
         let result = self.wait(admin, &mut stop, start..deadline, progress).await;
         if result.is_err() && self.released.is_some() && !self.is_applied {
-            self.set_released(admin, &mirror.config.topics_released).await?;
+            set_released(admin, &self.mirror, &mirror.config.topics_released).await?;
         }
         Ok(result?.1)
     }
@@ -290,10 +277,6 @@ fn explain(blocker: &StopBlocker) -> String {
         StopBlocker::OpenTransaction => "a transaction is open at the source".to_owned(),
         StopBlocker::SourceActive => format!("the source has not been idle for {} s", QUIET_MS / 1000),
     }
-}
-
-fn is_unknown_setting(refusal: &Refusal) -> bool {
-    refusal.code == ErrorCode::INVALID_CONFIG && refusal.to_string().contains("unknown setting")
 }
 
 impl Plan for &mut StopPlan {

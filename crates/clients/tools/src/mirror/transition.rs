@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use client::{
     Admin,
-    admin::{ConfigResource, ResourceType},
+    admin::{AdminError, ConfigResource, ResourceType},
 };
-use metadata::mirror::{Patterns, Phase, TOPIC_CONFIG, TopicMirror, TopicState};
-use protocol::sorted::{SortedMap, SortedSet};
+use metadata::mirror::{Patterns, Phase, Released, TOPIC_CONFIG, TopicMirror, TopicState, config_name, keys};
+use protocol::{
+    ErrorCode,
+    sorted::{SortedMap, SortedSet},
+};
 use tokio::time::{Instant, sleep};
 use tools_common::{Error, Progress, Resource, ResultExt as _, human};
 
@@ -83,6 +86,19 @@ pub(super) async fn update(
         topics = rejected.into_iter().map(|(name, _)| name).collect();
     }
     Ok(revisions)
+}
+
+/// A cluster of an earlier release does not know the setting, and keeps reserving the names.
+pub(super) async fn set_released(admin: &Admin, name: &str, released: &Released) -> Result<(), Error> {
+    let change = config_change(config_name(name, keys::TOPICS_RELEASED), released.to_config());
+    match admin.alter_configs(&cluster_defaults(), &[change], false).await {
+        Err(AdminError::Refused(refusal))
+            if refusal.code == ErrorCode::INVALID_CONFIG && refusal.to_string().contains("unknown setting") =>
+        {
+            Ok(())
+        }
+        result => result.requires(acls_to_change()),
+    }
 }
 
 /// Describes the mirror until `pending` returns no reason. After the deadline, it returns the last reasons.
