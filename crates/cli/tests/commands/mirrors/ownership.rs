@@ -92,7 +92,7 @@ fn a_stopped_mirror_takes_back_only_the_names_that_a_start_asks_for() {
 }
 
 #[test]
-fn a_started_mirror_leaves_shared_acls_alone_if_it_cannot_see_the_opposite_one() {
+fn a_started_mirror_reports_that_it_cannot_see_the_opposite_one() {
     let (east, west) = (east(&format!("{AUTHORIZER}{SUPER_USER}")), west(&format!("{AUTHORIZER}{ALLOW_ALL}")));
     ["a", "b"].into_iter().for_each(|topic| fill(&east, topic, 1));
     create_mirror(&west, "dr", &east, "--topics a,b");
@@ -100,11 +100,11 @@ fn a_started_mirror_leaves_shared_acls_alone_if_it_cannot_see_the_opposite_one()
     ["a", "b"].into_iter().for_each(|topic| await_records(&west, topic, "0\n"));
     west.ok("mirror stop dr --topics a --force --yes");
     west.ok("acl add User:ANONYMOUS all topic b --deny");
-    east.ok("acl add User:group read group g");
     east.ok("mirror start back --topics a --yes");
     east.ok("mirror alter back --acls User:group");
-    assert!(await_omission(&east, "back", "differs", "").contains("denies DescribeConfigs"));
-    assert!(has_acl(&east, "User:group"));
+    assert!(await_omission(&east, "back", "hidden", "").contains("grant DescribeConfigs"));
+    west.ok("acl remove User:ANONYMOUS all topic b --deny");
+    east.until(|| (!east.ok("mirror describe back").contains("DescribeConfigs")).then_some(()));
 }
 
 #[test]

@@ -21,7 +21,7 @@ use protocol::{
 use server_common::RawResponse;
 
 use self::{
-    direction::Survey,
+    direction::{Opposite, Survey},
     plan::{Binding, Reach},
 };
 use super::{
@@ -51,7 +51,7 @@ pub(super) enum AclsRound {
     Listing {
         request: SourceRequest,
         listings: Vec<RawResponse>,
-        yields: bool,
+        opposite: Opposite,
     },
     Writing {
         /// Each with whether it widens access, which is unsafe after a rejected change.
@@ -76,10 +76,10 @@ impl Round for AclsRound {
                 }
                 Self::Start => Self::Surveying(Survey::new(cx, scope)),
                 Self::Surveying(survey) => {
-                    let yields = ready!(survey.poll(cx, scope))?;
-                    Self::Listing { request: list(cx, scope, None), listings: Vec::new(), yields }
+                    let opposite = ready!(survey.poll(cx, scope))?;
+                    Self::Listing { request: list(cx, scope, None), listings: Vec::new(), opposite }
                 }
-                Self::Listing { request, listings, yields } => {
+                Self::Listing { request, listings, opposite } => {
                     listings.push(ready!(cx.receive(&mut scope.client, request))?);
                     let listed = listings.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
                     let is_number = |acl: Binding<'_>| {
@@ -89,7 +89,7 @@ impl Round for AclsRound {
                         *request = list(cx, scope, Some(BY_RESOURCE_ID));
                         continue;
                     }
-                    Self::Writing { calls: calls(cx, scope, &listed, *yields), was_rejected: false }
+                    Self::Writing { calls: calls(cx, scope, &listed, opposite), was_rejected: false }
                 }
                 Self::Writing { calls, was_rejected } => {
                     while let Some((call, widens)) = calls.front_mut() {
@@ -150,7 +150,7 @@ fn calls(
     cx: &MirrorContext<'_>,
     scope: &mut Scope,
     listings: &[DescribeAclsResponse<'_>],
-    yields: bool,
+    opposite: &Opposite,
 ) -> VecDeque<(ControllerCall, bool)> {
     let local = cx.image.acls.iter().map(|acl| Binding {
         resource_type: acl.resource_type,
@@ -168,15 +168,15 @@ fn calls(
         !follows && TopicMirror::of_topic(cx.image, name).is_none_or(|it| !it.is_orphan)
     };
     let others = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
-    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, yields };
+    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, opposite };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
         let has_match = bindings(listings).any(|acl| expression.matches(&acl.principal.to_text()));
         scope.omissions.extend(coverage::check(expression, "principal", has_match, false));
     }
     if plan.has_yielded {
-        let detail = "the source still mirrors from this cluster, or denies DescribeConfigs on a topic that would \
-                      tell, so only the ACLs of this mirror's own topics are copied; change the others here";
+        let detail = "the source still mirrors from this cluster, so only the ACLs of this mirror's own topics are \
+                      copied from it; change the others here";
         scope.omissions.push(omission(fault(MirrorFaultKind::Differs, detail)));
     }
     // An older source stores such a grant but ignores it, and its ACLs do not show that.

@@ -1,9 +1,11 @@
 //! Decides which way the ACLs flow that belong to no single topic, while two clusters mirror from each other.
 //!
-//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree. If the
-//! source's ACLs hide a topic that it may be copying, a started mirror assumes that it does.
+//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree.
 
-use std::task::{Poll, ready};
+use std::{
+    sync::Arc,
+    task::{Poll, ready},
+};
 
 use metadata::{
     config::ResourceType,
@@ -15,7 +17,8 @@ use protocol::{
         describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         metadata::MetadataRequest,
     },
-    status::MirrorFault,
+    sorted::SortedSet,
+    status::{MirrorFault, MirrorFaultKind},
     types::Timestamp,
 };
 use server_common::RawResponse;
@@ -24,6 +27,7 @@ use crate::{
     manager::{
         MirrorContext,
         controller::BATCH_MAX,
+        fault, omission,
         requests::{Requests, request_metadata},
         require_cluster_id,
         rounds::Scope,
@@ -36,10 +40,18 @@ enum Purpose {
     States,
 }
 
+/// What the source mirrors from this cluster.
+#[derive(Default)]
+pub(in crate::manager) struct Opposite {
+    pub(super) topics: SortedSet<Arc<str>>,
+    /// Whether its mirror decides about the ACLs that belong to no single topic.
+    pub(super) prevails: bool,
+}
+
 /// Looks for the source's copies of this cluster's topics.
 pub(in crate::manager) struct Survey {
     requests: Requests<Purpose>,
-    copies: Vec<TopicMirror>,
+    copies: Vec<(Arc<str>, TopicMirror)>,
     /// Whether the mirror has taken over topics, as in a switchover.
     has_switched: bool,
     is_denied: bool,
@@ -54,8 +66,7 @@ impl Survey {
         Self { requests, copies: Vec::new(), has_switched, is_denied: false }
     }
 
-    /// Whether this mirror has to yield.
-    pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<bool, MirrorFault>> {
+    pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<Opposite, MirrorFault>> {
         while let Some((purpose, response)) = ready!(self.requests.poll(cx, &mut scope.client)) {
             match purpose {
                 Purpose::Topics => self.request_states(cx, scope, &response?)?,
@@ -63,7 +74,15 @@ impl Survey {
             }
         }
         let own = cx.members(&scope.mirror).into_values().collect::<Vec<_>>();
-        Poll::Ready(Ok(self.has_switched && self.is_denied || yields(&own, &self.copies)))
+        let (topics, copies): (_, Vec<_>) = std::mem::take(&mut self.copies).into_iter().unzip();
+        let prevails = yields(&own, &copies);
+        // Yielding on a suspicion would end the copying of ACLs after every complete switchover.
+        if self.has_switched && self.is_denied && !prevails {
+            let detail = "the source may still mirror from this cluster, and then the two mirrors undo each other's \
+                          changes; grant DescribeConfigs on all topics there, so that this one can tell";
+            scope.omissions.push(omission(fault(MirrorFaultKind::Hidden, detail)));
+        }
+        Poll::Ready(Ok(Opposite { topics, prevails }))
     }
 
     fn request_states(
@@ -114,8 +133,8 @@ impl Survey {
             let text =
                 result.configs.iter().find(|config| config.name == TOPIC_CONFIG).and_then(|it| it.value.as_ref());
             let member = text.and_then(|text| text.to_text().parse::<TopicMirror>().ok());
-            self.copies
-                .extend(member.filter(|it| it.is_read_only() && it.source_topic_id == cx.image.topics.id(&name)));
+            let copy = member.filter(|it| it.is_read_only() && it.source_topic_id == cx.image.topics.id(&name));
+            self.copies.extend(copy.map(|copy| (Arc::from(&*name), copy)));
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ use protocol::{
     types::Str,
 };
 
+use super::direction::Opposite;
 use crate::manager::Members;
 
 const KINDS: [ResourceKind; 3] = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
@@ -60,8 +61,7 @@ pub(super) struct Reach<'a> {
     pub(super) members: &'a Members,
     /// This cluster's topics that do not follow the source, except orphans.
     pub(super) others: &'a SortedSet<Arc<str>>,
-    /// Whether the source's own mirror [decides](super::direction) about ACLs that belong to no single topic.
-    pub(super) yields: bool,
+    pub(super) opposite: &'a Opposite,
 }
 
 /// How far a mirror is responsible for an ACL.
@@ -77,7 +77,7 @@ enum Claim {
 
 impl Reach<'_> {
     fn claim(&self, acl: &Binding<'_>) -> Claim {
-        let shared = if self.yields { Claim::Denial { has_yielded: true } } else { Claim::Full };
+        let shared = if self.opposite.prevails { Claim::Denial { has_yielded: true } } else { Claim::Full };
         if acl.resource_type != ResourceKind::Topic.code() {
             return shared;
         }
@@ -93,13 +93,13 @@ impl Reach<'_> {
         let covers_member =
             self.members.range(Arc::from(prefix)..).next().is_some_and(|(it, _)| it.starts_with(prefix));
         let may_cover = |it: &Expression| it.prefix().starts_with(prefix) || prefix.starts_with(&it.prefix());
-        let covers_other = self.others.range(Arc::from(prefix)..).next().is_some_and(|it| it.starts_with(prefix));
         let new_name = format!("{prefix}x");
-        let is_released = self.mirror.topics_released.contains(&new_name) && !prefix.is_empty();
+        let has_moved = !prefix.is_empty()
+            && (covers(prefix, &self.opposite.topics) || self.mirror.topics_released.contains(&new_name));
         match () {
             // The prefix of an application follows its topics, like their own ACLs.
-            () if covers_member && !covers_other && self.mirror.owns(&new_name) => Claim::Full,
-            () if !covers_member && is_released => Claim::None,
+            () if covers_member && !covers(prefix, self.others) => Claim::Full,
+            () if !covers_member && has_moved => Claim::None,
             () if covers_member || self.mirror.owns(prefix) || self.mirror.owns(&new_name) => shared,
             () if self.mirror.topics_include.iter().any(may_cover) => Claim::Denial { has_yielded: false },
             () => Claim::None,
@@ -115,6 +115,10 @@ impl Reach<'_> {
                 Claim::Full => true,
             }
     }
+}
+
+fn covers(prefix: &str, topics: &SortedSet<Arc<str>>) -> bool {
+    topics.range(Arc::from(prefix)..).next().is_some_and(|topic| topic.starts_with(prefix))
 }
 
 /// Applied in this order, no intermediate state allows what both the old and the new ACLs deny.
@@ -168,8 +172,10 @@ pub(super) fn plan<'a>(
         wide_grants.filter_map(|acl| Some((acl.principal.to_text(), acl.topic_prefix()?))).collect::<Vec<_>>();
     let limits_wide_grant = |acl: &Binding<'_>| {
         let (name, principal) = (acl.resource_name.to_text(), acl.principal.to_text());
-        // The denials of a released topic were copied while it was mirrored, and are now managed here.
-        let is_foreign = acl.resource_type == ResourceKind::Topic.code() && !mirror.topics_released.contains(&name);
+        // The denials of a topic that the source mirrors are managed here.
+        let ours = &reach.opposite.topics;
+        let is_ours = acl.topic_prefix().map_or_else(|| ours.contains(&*name), |prefix| covers(&prefix, ours));
+        let is_foreign = acl.resource_type == ResourceKind::Topic.code() && !is_ours;
         let limits = |(grantee, prefix): &(Cow<'_, str>, Cow<'_, str>)| {
             (*grantee == principal || grantee == EVERYONE || principal == EVERYONE) && name.starts_with(&**prefix)
         };
@@ -221,7 +227,12 @@ mod tests {
     /// The principals of the four steps, and the contested ones.
     fn steps(mirrors: &[Arc<MirrorConfig>], source: &str, local: &str) -> String {
         let plan = plan(
-            &Reach { mirror: &mirrors[0], members: &Members::new(), others: &SortedSet::new(), yields: false },
+            &Reach {
+                mirror: &mirrors[0],
+                members: &Members::new(),
+                others: &SortedSet::new(),
+                opposite: &Opposite::default(),
+            },
             mirrors,
             acls(source),
             acls(local),
@@ -259,7 +270,7 @@ mod tests {
             mirror: &mirror("dr", "User:.*", "active"),
             members: &Members::new(),
             others: &SortedSet::new(),
-            yields: false,
+            opposite: &Opposite::default(),
         };
         let plan = plan(&reach, &[], source.iter().cloned(), acls(""));
         assert_eq!(plan.new_denials, source[..1]);
@@ -278,8 +289,9 @@ mod tests {
         };
         let members =
             ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
+        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields };
         let (members, others) = (&members.into(), &["shop.b.2".into()].into());
-        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, yields };
+        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, opposite };
         let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
         [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
     }
@@ -297,6 +309,7 @@ mod tests {
             (Topic, "shop.later", [ALL, DENIAL]),
             (Topic, "shop.a.", [ALL, ALL]),
             (Topic, "shop.b.", [ALL, DENIAL]),
+            (Topic, "shop.c.", [NONE, NONE]),
             (Topic, "shop.", [ALL, DENIAL]),
             (Topic, "*", [ALL, DENIAL]),
             (Group, "g", [ALL, NONE]),
@@ -313,7 +326,7 @@ mod tests {
             mirror: &mirror("dr", "User:[ab]", "active"),
             members: &members,
             others: &SortedSet::new(),
-            yields: false,
+            opposite: &Opposite::default(),
         };
         for (granted, expected) in [("*", "-* -a"), ("t", "")] {
             let plan = plan(&reach, &[], on("+a", granted).chain(on("-a -b -*", "secret")), acls(""));
