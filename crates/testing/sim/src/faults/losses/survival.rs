@@ -6,8 +6,8 @@
 //! replace the others.
 //!
 //! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
-//! committed metadata, also among the voters that the copy names, and if its second vote in an epoch cannot elect a
-//! second leader.
+//! committed metadata, also among any earlier voters that a log names, and if its second vote in an epoch cannot
+//! elect a second leader.
 
 use metadata::{Image, topic_name::REMOTE_LOG_METADATA};
 use protocol::types::{BrokerId, Uuid};
@@ -76,16 +76,17 @@ impl<'a> DiskLoss<'a> {
         self.voters().filter(|other| *other != self.host)
     }
 
-    /// Whether the voters that the old copy names have a majority without any of the `complete` ones.
+    /// Whether the old copy or another outdated log names earlier voters, with a majority outside the `complete` ones.
     fn may_elect_among_old_voters(&self, complete: &[usize]) -> bool {
-        let Some(backup) = self.world.hosts[self.host].backup.as_ref().filter(|_| self.world.joins) else {
-            return false;
-        };
-        let outdated = (0..self.logs.len()).filter(|host| !complete.contains(host));
-        let is_named = |host: &usize| backup.voters.iter().any(|(id, _)| host_of(*id) == *host);
-        let has_changed = backup.voters.len() != self.world.voters.len()
-            || backup.voters.iter().any(|voter| !self.world.voters.contains(voter));
-        has_changed && outdated.filter(is_named).count() > backup.voters.len() / 2
+        let (hosts, current) = (&self.world.hosts, &self.world.voters);
+        let Some(backup) = hosts[self.host].backup.as_ref().filter(|_| self.world.joins) else { return false };
+        let outdated = (0..hosts.len()).filter(|host| !complete.contains(host));
+        let mut named =
+            outdated.map(|host| if host == self.host { backup.voters.clone() } else { hosts[host].known_voters() });
+        named.any(|voters| {
+            let has_changed = voters.len() != current.len() || voters.iter().any(|voter| !current.contains(voter));
+            has_changed && voters.iter().filter(|(id, _)| !complete.contains(&host_of(*id))).count() > voters.len() / 2
+        })
     }
 
     /// The other voters that have all metadata that may be committed.
