@@ -64,7 +64,7 @@ pub(super) fn initial(source: &Configs, own: &Configs, has_store: bool) -> Resul
             source.entry(key.to_owned()).or_insert(value);
         }
     }
-    // Tiering has to fit the topic's cleanup policy and retention, whoever asks for it.
+    // Tiering has to fit the topic's cleanup policy and retention, even if the mirror sets it.
     let is_tiering = |key: &str| key == TIERED || LOCAL_RETENTION.iter().any(|(local, _)| *local == key);
     let (tiering, others): (Vec<_>, Vec<_>) = own.clone().into_iter().partition(|(key, _)| is_tiering(key));
     source.extend(tiering);
