@@ -61,8 +61,8 @@ pub use log_manager::{
     log_dirs::{DataDir, LogDirs, examine_log_dirs, is_only_offline, working_dir},
 };
 pub use partition::{
-    AppendError, CommitStatus, DeletedRecords, FetchIsolation, FetchWaiter, HolePolicy, LogView, MarkerResult,
-    MirrorPosition, MirrorReadiness, MirrorTerm, NotReady, OpenTransaction, Partition, PartitionConfig,
+    AppendError, CommitStatus, DeletedRecords, FetchIsolation, FetchWaiter, HolePolicy, IntactBatch, LogView,
+    MarkerResult, MirrorPosition, MirrorReadiness, MirrorTerm, NotReady, OpenTransaction, Partition, PartitionConfig,
     PartitionEffects, PartitionState, ReadError, ReadInfo, ReadRequest, RetentionView, TransactionEnd, broker_liveness,
     follower::{FetchOutcome, LeaderResponse, NextFetch},
 };

@@ -72,7 +72,7 @@ pub use config::PartitionConfig;
 pub use effects::PartitionEffects;
 pub use fetch_waiter::FetchWaiter;
 pub use leader::{CommitStatus, DeletedRecords, broker_liveness};
-pub use mirror_append::{MirrorPosition, MirrorTerm, NotReady};
+pub use mirror_append::{IntactBatch, MirrorPosition, MirrorTerm, NotReady};
 pub use mirror_state::MirrorReadiness;
 pub use read::{FetchIsolation, HolePolicy, ReadError, ReadInfo, ReadRequest};
 pub use role::PartitionState;

@@ -92,6 +92,11 @@ pub trait LocalLog {
     fn is_downloading(&self) -> bool {
         false
     }
+
+    /// Whether a read has skipped corrupt records that a repair within this cluster may restore.
+    fn has_skipped_repairable(&self) -> bool {
+        false
+    }
 }
 
 /// What the topic's state asks for.
@@ -207,6 +212,8 @@ pub struct Copier {
     local: Local,
     source_start: Offset,
     is_aligned: bool,
+    /// Whether the current comparison has skipped records that a repair may restore.
+    is_partial: bool,
     fault: Option<MirrorFault>,
     /// Until a comparison passes, records that cannot be compared count as diverged.
     has_diverged: bool,
@@ -253,6 +260,7 @@ impl Copier {
             local: Local::default(),
             source_start: Offset::ZERO,
             is_aligned: false,
+            is_partial: false,
             fault: None,
             has_diverged: false,
             is_incomplete: false,
@@ -300,7 +308,7 @@ impl Copier {
     /// The same at a later time, because the local log is not ready.
     pub fn postpone(&mut self, reason: Option<MirrorFault>, until: Monotonic) {
         if let Phase::FindSuccessors(scan) = std::mem::replace(&mut self.phase, Phase::Idle) {
-            self.interrupted_scan = Some(scan);
+            self.interrupted_scan = Some(scan).filter(|_| !self.is_partial);
         }
         (self.doubt, self.refresh_at, self.retry_at) = (None, None, until);
         self.fault = reason.or(self.fault.take());
@@ -324,7 +332,7 @@ impl Copier {
     /// Starts the comparison.
     pub fn begin(&mut self, local: Local, now: Monotonic) {
         assert!(!matches!(self.mode, Mode::Track { .. }), "a paused partition copies nothing");
-        (self.local, self.phase, self.doubt) = (local, Phase::Start, None);
+        (self.local, self.phase, self.doubt, self.is_partial) = (local, Phase::Start, None, false);
         self.behind.get_or_insert((now, local.idle));
         self.unfinished = self.unfinished.filter(|start| local.first_open == Some(*start));
         self.fault.take_if(|fault| fault.kind == MirrorFaultKind::SourceIsMirror);
@@ -477,12 +485,15 @@ impl Copier {
     }
 
     fn resume(&mut self, search: Search, log: &dyn LocalLog, now: Monotonic) -> Result<(), MirrorFault> {
+        let needs_scan = search.is_done() && search.divergence().is_none() && self.local.tombstone_retention.is_some();
+        let scan = if needs_scan { search.successor_scan(log)? } else { None };
+        self.is_partial |= log.has_skipped_repairable();
         if !search.is_done() {
             (self.phase, self.doubt) = (Phase::Compare(search), None);
-        } else if search.divergence().is_none()
-            && self.local.tombstone_retention.is_some()
-            && let Some(scan) = search.successor_scan(log)?
-        {
+        } else if self.is_partial && search.is_unverified() {
+            // The repair may restore records that differ, and later ones would bury them.
+            return Err(awaits_repair());
+        } else if let Some(scan) = scan {
             protocol::mark!("mirror.seeks-successors");
             let interrupted = self.interrupted_scan.take().filter(|it| it.continues(&scan, self.progress.source_end()));
             (self.phase, self.doubt) = (Phase::FindSuccessors(interrupted.unwrap_or(scan)), None);
@@ -500,7 +511,8 @@ impl Copier {
 
     fn conclude(&mut self, divergence: Option<MirrorFault>, now: Monotonic) {
         if let Some(divergence) = divergence {
-            return self.fail(divergence, now);
+            // The skipped records may match, and `mirror recover` would offer to delete them.
+            return self.fail(if self.is_partial { awaits_repair() } else { divergence }, now);
         }
         self.has_diverged = false;
         if self.mode == Mode::Align {
@@ -710,6 +722,10 @@ fn uncommitted(end: Offset) -> MirrorFault {
 
 fn withheld(offset: Offset) -> MirrorFault {
     fault(MirrorFaultKind::Unreachable, format!("the source returns no records at offset {offset}"))
+}
+
+fn awaits_repair() -> MirrorFault {
+    fault(MirrorFaultKind::Destination, "the comparison is waiting for the repair of corrupt records")
 }
 
 fn missed_compaction(end: Offset) -> MirrorFault {

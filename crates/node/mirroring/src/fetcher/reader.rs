@@ -7,7 +7,7 @@ use protocol::{
     status::MirrorFault,
     types::{Monotonic, Offset},
 };
-use replica_manager::{NotReady, Partition};
+use replica_manager::{IntactBatch, NotReady, Partition};
 use replication::mirror::LocalLog;
 
 /// The batches that a comparison has read from remote storage, by the offsets that it asked for.
@@ -21,11 +21,12 @@ pub(super) struct Reader<'a> {
     downloads: &'a Downloads,
     now: Monotonic,
     is_downloading: Cell<bool>,
+    has_skipped_repairable: Cell<bool>,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(partition: &'a Partition, downloads: &'a Downloads, now: Monotonic) -> Self {
-        Self { partition, downloads, now, is_downloading: Cell::new(false) }
+        Self { partition, downloads, now, is_downloading: Cell::new(false), has_skipped_repairable: Cell::new(false) }
     }
 }
 
@@ -37,7 +38,8 @@ impl LocalLog for Reader<'_> {
         }
         let read = self.partition.batch_from(offset, self.now);
         self.is_downloading.set(read == Err(NotReady::Downloading));
-        let batch = read?;
+        let IntactBatch { bytes: batch, follows_repairable } = read?;
+        self.has_skipped_repairable.update(|before| before || follows_repairable);
         if offset < self.partition.earliest_local_offset().0 {
             protocol::mark!("mirror.compares-remote-records");
             downloads.insert(offset, batch.clone());
@@ -47,5 +49,9 @@ impl LocalLog for Reader<'_> {
 
     fn is_downloading(&self) -> bool {
         self.is_downloading.get()
+    }
+
+    fn has_skipped_repairable(&self) -> bool {
+        self.has_skipped_repairable.get()
     }
 }

@@ -35,6 +35,15 @@ pub struct MirrorPosition {
     pub has_holes: bool,
 }
 
+/// A batch for the comparison with the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IntactBatch {
+    /// `None` at the end of the log.
+    pub bytes: Option<Vec<u8>>,
+    /// Whether corrupt records precede it that this cluster may still have a copy of.
+    pub follows_repairable: bool,
+}
+
 /// Why a partition takes no records from its source at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotReady {
@@ -140,7 +149,7 @@ impl Partition {
     }
 
     /// The batch that contains `offset`, or the next intact one, committed or not.
-    pub fn batch_from(&self, offset: Offset, now: Monotonic) -> Result<Option<Vec<u8>>, NotReady> {
+    pub fn batch_from(&self, offset: Offset, now: Monotonic) -> Result<IntactBatch, NotReady> {
         let failed = |error: &dyn std::fmt::Display| NotReady::Log(format!("cannot read offset {offset}: {error}"));
         let mut request = ReadRequest {
             offset,
@@ -159,13 +168,17 @@ impl Partition {
                 read => break read.map_err(|error| failed(&error))?,
             }
         };
+        let follows_repairable = request.offset > offset && {
+            let repair = &self.try_lock_log(LockTimeout::Long).ok_or(NotReady::Stalled)?.repair;
+            !repair.is_lost && !repair.needs_mirror
+        };
         if let Some(range) = read.range {
-            return range.read().map(Some).map_err(|error| failed(&error));
+            return Ok(IntactBatch { bytes: Some(range.read().map_err(|error| failed(&error))?), follows_repairable });
         }
         if let (Some(remote), Some(wanted)) = (&self.config.load().remote, read.download) {
             remote.download(vec![(wanted, 1)], 1, now);
         }
-        if read.is_remote { Err(NotReady::Downloading) } else { Ok(None) }
+        if read.is_remote { Err(NotReady::Downloading) } else { Ok(IntactBatch { bytes: None, follows_repairable }) }
     }
 
     /// Appends the source's batches, and follows its log start.

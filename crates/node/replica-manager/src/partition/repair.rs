@@ -20,6 +20,8 @@ pub(super) struct RepairWaits {
     pub(super) is_stuck: bool,
     /// Whether it has also found that no source has the missing records.
     pub(super) is_lost: bool,
+    /// Whether it has found that only the source of a mirror may still have them.
+    pub(super) needs_mirror: bool,
     /// A follower that could lead, with the offset at which it last ran into such a hole.
     pub(super) blocked_follower: Option<(BrokerId, Offset)>,
     /// Whether a read has failed, and the log has not been found intact since.
@@ -108,6 +110,7 @@ impl Partition {
         let inner = &mut *self.lock_log();
         let is_stuck = state.is_some_and(|state| *state != RepairState::Repairing);
         inner.repair.is_lost = state == Some(&RepairState::Lost);
+        inner.repair.needs_mirror = state == Some(&RepairState::AwaitsMirror);
         let was_stuck = std::mem::replace(&mut inner.repair.is_stuck, is_stuck);
         inner.repair.blocked_follower.take_if(|_| !is_stuck);
         let has_news = inner.repair.has_failed_read && !(was_stuck && is_stuck);

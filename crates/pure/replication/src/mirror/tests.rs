@@ -34,11 +34,13 @@ struct Log {
     start: Offset,
     end: Offset,
     batches: Vec<Vec<u8>>,
+    /// Whether a missing batch is corrupt, and another replica may have it.
+    is_repairing: bool,
 }
 
 impl Log {
     fn empty_at(offset: i64) -> Self {
-        Self { start: Offset(offset), end: Offset(offset), batches: Vec::new() }
+        Self { start: Offset(offset), end: Offset(offset), ..Self::default() }
     }
 
     fn of(counts: &[i64]) -> Self {
@@ -86,6 +88,10 @@ impl LocalLog for Log {
     fn batch_from(&self, offset: Offset) -> Result<Option<Vec<u8>>, MirrorFault> {
         assert!((self.start..self.end).contains(&offset), "{offset} is out of range");
         Ok(self.from(offset).next().cloned())
+    }
+
+    fn has_skipped_repairable(&self) -> bool {
+        self.is_repairing
     }
 }
 
@@ -235,6 +241,26 @@ proptest! {
             world.ours.truncate(common.end);
         }
         world.copies_everything();
+    }
+
+    #[test]
+    fn a_corrupt_batch_neither_moves_nor_hides_a_divergence(
+        (common, stranded) in (counts(6), counts(3)),
+        corrupt in any::<prop::sample::Index>(),
+        mode in prop_oneof![Just(Mode::Align), Just(Mode::Copy)],
+    ) {
+        let common = Log::of(&common).and(&[1], 0);
+        let intact = common.clone().and(&stranded, 1);
+        let mut ours = Log { is_repairing: true, ..intact.clone() };
+        ours.batches.remove(corrupt.index(intact.batches.len()));
+        let mut world = World::new(mode, ours, common.clone().and(&[3; 3], 2));
+        if let Some(fault) = world.run() {
+            prop_assert_eq!(fault, MirrorFaultKind::Destination);
+            world.ours = intact;
+            prop_assert_eq!(world.run(), (!stranded.is_empty()).then(|| diverged(common.end.0)));
+        } else {
+            prop_assert!(stranded.is_empty());
+        }
     }
 
     #[test]
@@ -408,7 +434,7 @@ fn keyed(records: &[(u8, bool)], is_kept: impl Fn(usize) -> bool) -> Log {
         is_kept(offset).then(|| batch.build())
     };
     let batches = records.iter().enumerate().filter_map(batch).collect();
-    Log { start: Offset::ZERO, end: Offset(records.len() as i64), batches }
+    Log { start: Offset::ZERO, end: Offset(records.len() as i64), batches, is_repairing: false }
 }
 
 fn has_successor(records: &[(u8, bool)], offset: usize) -> bool {
