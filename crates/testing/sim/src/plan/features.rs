@@ -178,11 +178,13 @@ pub(super) enum Aim {
     FullDiskAfterDiskLoss,
     /// A repair can reach only the former leader, which still has the records that an unclean election has lost.
     RepairFromFormerLeader,
+    /// An EndTxn that does not identify its transaction arrives after its connection broke.
+    LateEndTxn,
 }
 
 impl Aim {
     /// With their features, and the fewest hosts.
-    const ALL: [(Self, &[Feature], u8); 7] = [
+    const ALL: [(Self, &[Feature], u8); 8] = [
         (Self::OutdatedFollower, &[Compaction, LostDisks], 3),
         (Self::ExpiryDuringFailover, &[Tiers, Retention, Crashes], 3),
         (Self::ListLossAfterOffload, &[Tiers, Producers, Corruption, Crashes], 1),
@@ -190,6 +192,7 @@ impl Aim {
         (Self::MarkerLostInElection, &[UncleanElections], 3),
         (Self::FullDiskAfterDiskLoss, &[Restores, FullDisks], 2),
         (Self::RepairFromFormerLeader, &[Corruption, UncleanElections, BlockedListeners, Crashes], 3),
+        (Self::LateEndTxn, &[Transactions, Disconnects], 1),
     ];
 
     fn excludes(self, feature: Feature) -> bool {

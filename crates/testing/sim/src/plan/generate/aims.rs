@@ -65,6 +65,18 @@ impl Generator<'_> {
                 }
             }
             Aim::RepairFromFormerLeader => self.add_repair_from_former_leader(),
+            Aim::LateEndTxn => {
+                self.cluster.latency_us = 5_000;
+                for workload in &mut self.cluster.workloads {
+                    if let Workload::Transact { version, pace_ms, .. } = workload {
+                        (*version, *pace_ms) = (1, (*pace_ms).min(50));
+                    }
+                }
+                // Each breaks a random connection, and few have that request in flight.
+                for step in 0..40 {
+                    self.push(at_ms * step / 40, FaultKind::Disconnect, None);
+                }
+            }
         }
     }
 
