@@ -83,7 +83,7 @@ pub use self::{
     consumer::{draft::Checked, migration::Migration, target::Assignor},
     history::{Cause, RebalanceCounts},
     metadata::{ClusterMetadata, MetadataSource},
-    mirrored::{MirroredOffset, NotMirrored, OffsetKey, Skipped, SourceOffset},
+    mirrored::{Copies, MirroredOffset, NotMirrored, OffsetKey, Skipped, SourceOffset},
     past::Before,
     request::{Body, Caller, Request, Response},
     share::offsets::{Alteration, ShareBody, ShareEffect, ShareResponse},

@@ -117,6 +117,22 @@ fn deleting_a_share_group_deletes_its_copy_unless_it_has_advanced_here() {
 }
 
 #[test]
+fn a_share_group_that_was_deleted_during_a_restart_is_listed() {
+    let (east, mut west) = (east(""), west(""));
+    fill(&east, "jobs", 2);
+    east.ok("config alter group workers --set share.auto.offset.reset=earliest");
+    east.ok("consume jobs --share-group workers -n 2 --max-time 2m");
+    create_mirror(&west, "dr", &east, "--topics jobs");
+    await_records(&west, "jobs", &numbers(0..2));
+    await_copied(&west, "dr");
+    west.kill(1);
+    east.until(|| east.run("group delete workers", "").status.success().then_some(()));
+    west.start(1);
+    west.wait_for_brokers(1);
+    assert!(await_omission(&west, "dr", "differs", "workers").contains("keeps its start offsets in jobs"));
+}
+
+#[test]
 fn jobs_that_commit_all_the_time_are_no_failure_and_their_offsets_advance() {
     let (east, west) = (east(""), west(""));
     fill(&east, "in", 9);

@@ -13,7 +13,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use coordinator::group::{OffsetKey, Response};
+use coordinator::group::{Copies, Response};
 use metadata::mirror::{Phase, TopicState};
 use protocol::{
     ErrorCode,
@@ -48,7 +48,7 @@ const PAUSES_MS: [u64; 4] = [300, 500, 1_000, 2_000];
 pub(super) struct OffsetsRound {
     stage: Stage,
     /// The offsets that earlier rounds have copied, so that the source can be asked whether it still has them.
-    copies: Vec<OffsetKey>,
+    copies: Copies,
     checkpoints: Checkpoints,
     configs: SeenConfigs,
     shares: SharesWritten,
@@ -75,7 +75,7 @@ impl Round for OffsetsRound {
     const TASK: SyncTask = SyncTask::Offsets;
 
     fn restart(&mut self) {
-        (self.stage, self.copies) = (Stage::Start, Vec::new());
+        (self.stage, self.copies) = (Stage::Start, Copies::default());
     }
 
     fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
@@ -104,24 +104,31 @@ impl OffsetsRound {
                 Stage::ListingCopies(pending) => {
                     while let Some(last) = pending.last_mut() {
                         match ready!(last.poll(cx.channel.waker)) {
-                            Ok(Response::MirroredOffsets(Ok(copies))) => self.copies.extend(copies),
+                            Ok(Response::MirroredOffsets(Ok(Copies { offsets, idle_shares }))) => {
+                                self.copies.offsets.extend(offsets);
+                                self.copies.idle_shares.extend(idle_shares);
+                            }
                             Ok(Response::MirroredOffsets(Err(error))) => scope.omissions.push(writer::failure(error)),
                             _ => scope.omissions.push(writer::failure(ErrorCode::NOT_COORDINATOR)),
                         }
                         pending.pop();
                     }
-                    let copied = self.copies.iter().map(|(group, ..)| (Arc::clone(group), false));
+                    let copied = self.copies.offsets.iter().map(|(group, ..)| (Arc::clone(group), false));
                     let known = copied.chain(self.shares.groups().map(|group| (group, true))).collect();
                     Stage::Reading(GroupReader::new(cx, scope, known))
                 }
                 Stage::Reading(reader) => {
                     let groups = ready!(reader.poll(cx, scope))?;
+                    scope.omissions.extend(self.shares.unexplained(&scope.mirror, &self.copies.idle_shares, &groups));
                     let copier = ConfigCopier::new(cx, scope, &groups.configurable, &mut self.configs);
                     Stage::Configuring(groups, copier)
                 }
                 Stage::Configuring(groups, copier) => {
                     ready!(copier.poll(cx, scope, &mut self.configs));
-                    if groups.commits.is_empty() && self.copies.is_empty() && self.shares.groups().next().is_none() {
+                    if groups.commits.is_empty()
+                        && self.copies.offsets.is_empty()
+                        && self.shares.groups().next().is_none()
+                    {
                         self.checkpoints = Checkpoints::default();
                         return Poll::Ready(Ok(()));
                     }
@@ -144,7 +151,7 @@ impl OffsetsRound {
                         (*due, *leaders) = (now.plus_ms(*pause_ms), None);
                         continue;
                     }
-                    let offsets = self.checkpoints.offsets(checkpoint, &positions, &decision, &self.copies);
+                    let offsets = self.checkpoints.offsets(checkpoint, &positions, &decision, &self.copies.offsets);
                     let writer = Writer::new(cx, scope, offsets, checkpoint, &self.shares);
                     scope.omissions.extend(self.checkpoints.conclude(std::mem::take(checkpoint), decision));
                     Stage::Writing(writer)

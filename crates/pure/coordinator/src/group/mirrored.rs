@@ -93,6 +93,14 @@ pub type Skipped = (Arc<str>, Arc<str>, NotMirrored);
 /// A group, a topic and a partition.
 pub type OffsetKey = (Arc<str>, Arc<str>, i32);
 
+/// What a coordinator has in a mirror's topics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Copies {
+    pub offsets: Vec<OffsetKey>,
+    /// The share groups without members, each with a topic in which it has start offsets. These may be copies.
+    pub idle_shares: Vec<(Arc<str>, Arc<str>)>,
+}
+
 /// The source's offset when it was last compared with ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceOffset {
@@ -108,7 +116,15 @@ impl GroupCoordinator {
     pub(super) fn mirrored_offsets(&self, token: Token, topics: &[Arc<str>]) -> Outcome {
         let copies = topics.iter().flat_map(|topic| self.state.offsets.of_topic(topic)).filter(|it| it.3.is_mirrored);
         let keys = copies.map(|(group, topic, partition, _)| (Arc::clone(group), Arc::clone(topic), partition));
-        Outcome::answer(token, Response::MirroredOffsets(Ok(keys.collect())))
+        let metadata = self.metadata.now();
+        let shares = topics.iter().flat_map(|topic| {
+            let groups = metadata.topic_id(topic).into_iter().flat_map(|id| self.state.share_groups_of(id));
+            let idle =
+                groups.filter(|id| matches!(self.find(id), Found::Later(LaterGroup::Share(it)) if it.is_empty()));
+            idle.map(|id| (Arc::clone(id), Arc::clone(topic)))
+        });
+        let copies = Copies { offsets: keys.collect(), idle_shares: shares.collect() };
+        Outcome::answer(token, Response::MirroredOffsets(Ok(copies)))
     }
 
     pub(super) fn mirror_offsets(&self, now: Now, token: Token, offsets: &[MirroredOffset]) -> Outcome {

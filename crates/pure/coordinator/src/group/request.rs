@@ -33,7 +33,7 @@ use protocol::{
 
 use super::{
     metadata::ClusterMetadata,
-    mirrored::{MirroredOffset, OffsetKey, Skipped},
+    mirrored::{Copies, MirroredOffset, Skipped},
     share::offsets::{ShareBody, ShareResponse},
     transactional,
 };
@@ -148,7 +148,7 @@ pub enum Response {
     /// To [`Body::MirrorOffsets`]: what was not copied.
     MirrorOffsets(Result<Vec<Skipped>, ErrorCode>),
     /// To [`Body::MirroredOffsets`].
-    MirroredOffsets(Result<Vec<OffsetKey>, ErrorCode>),
+    MirroredOffsets(Result<Copies, ErrorCode>),
     /// To [`Body::ConsumerGroupHeartbeat`].
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse<'static>),
     /// To [`Body::ConsumerGroupDescribe`], in the order of the request.

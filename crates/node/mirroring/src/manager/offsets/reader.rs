@@ -67,6 +67,16 @@ pub(in crate::manager) struct SourceGroups {
     pub(super) unknown: SortedSet<OffsetKey>,
     /// The groups whose type has configs.
     pub(super) configurable: SortedSet<Arc<str>>,
+    /// Whether every broker has listed its groups.
+    pub(super) has_all_listings: bool,
+}
+
+impl SourceGroups {
+    /// Whether a group has offsets in a topic, or may have.
+    pub(super) fn has_offsets(&self, group: &Arc<str>, topic: &Arc<str>) -> bool {
+        let keys = (Arc::clone(group), Arc::clone(topic), i32::MIN)..=(Arc::clone(group), Arc::clone(topic), i32::MAX);
+        self.commits.range(keys.clone()).next().is_some() || self.unknown.range(keys).next().is_some()
+    }
 }
 
 enum Purpose {
@@ -92,7 +102,6 @@ pub(in crate::manager) struct GroupReader {
     versions: SortedMap<BrokerId, i16>,
     /// The groups with copies here that no broker has listed yet.
     unlisted: SortedSet<Group>,
-    has_all_listings: bool,
     /// Each with whether a listed group matches.
     expressions: Vec<(Expression, bool)>,
     denied_probes: SortedSet<Arc<str>>,
@@ -115,13 +124,12 @@ impl GroupReader {
             requests,
             versions: SortedMap::new(),
             unlisted: copied,
-            has_all_listings: true,
             expressions: scope.mirror.groups_include.iter().map(|expression| (expression.clone(), false)).collect(),
             denied_probes: SortedSet::new(),
             with_configs: SortedSet::new(),
             unsent: SortedMap::new(),
             in_flight: 0,
-            groups: SourceGroups::default(),
+            groups: SourceGroups { has_all_listings: true, ..SourceGroups::default() },
             bytes: 0,
         }
     }
@@ -148,7 +156,7 @@ impl GroupReader {
                 (None, Stage::Fetching | Stage::Explaining) => break,
             }
         }
-        for (expression, has_match) in self.expressions.iter().filter(|_| self.has_all_listings) {
+        for (expression, has_match) in self.expressions.iter().filter(|_| self.groups.has_all_listings) {
             let is_denied = self.denied_probes.contains(&*expression.probe());
             scope.omissions.extend(coverage::check(expression, "group", *has_match, is_denied));
         }
@@ -165,7 +173,7 @@ impl GroupReader {
         if brokers.is_empty() || partitions.any(|partition| !brokers.contains(&partition.leader_id)) {
             let fault = fault(MirrorFaultKind::Unreachable, "a group coordinator of the source is offline");
             scope.omissions.push(omission(fault));
-            self.has_all_listings = false;
+            self.groups.has_all_listings = false;
         }
         for id in brokers {
             let (client, to) = (&mut scope.client, Target::Broker(id));
@@ -211,7 +219,7 @@ impl GroupReader {
                 Ok(())
             }
         };
-        self.has_all_listings &= taken.is_ok() || matches!(purpose, Purpose::Fetch(_));
+        self.groups.has_all_listings &= taken.is_ok() || matches!(purpose, Purpose::Fetch(_));
         scope.omissions.extend(taken.err().map(omission));
         let detail = "the source has too many committed offsets; narrow groups.include";
         if self.bytes > BYTES_MAX { Err(fault(MirrorFaultKind::Unsupported, detail)) } else { Ok(()) }
@@ -256,7 +264,7 @@ impl GroupReader {
     /// A listing that lacks a group proves nothing, because it also lacks those that ACLs hide.
     fn plan_unlisted(&mut self) {
         self.stage = Stage::Fetching;
-        let (true, Some((&first, _))) = (self.has_all_listings, self.versions.first_key_value()) else { return };
+        let (true, Some((&first, _))) = (self.groups.has_all_listings, self.versions.first_key_value()) else { return };
         for (id, is_share) in &self.unlisted {
             for broker in self.versions.keys() {
                 self.unsent.entry((*broker, Query::Unlisted { is_share: *is_share })).or_default().push(Arc::clone(id));

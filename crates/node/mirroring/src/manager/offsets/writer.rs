@@ -10,6 +10,7 @@ use coordinator::{
     group::{MirroredOffset, NotMirrored, Response, Skipped},
 };
 use coordinator_runtime::ShareOffsets;
+use metadata::mirror::MirrorConfig;
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -17,7 +18,7 @@ use protocol::{
 };
 use server_common::{PendingResult, Reply};
 
-use super::checkpoint::Checkpoint;
+use super::{checkpoint::Checkpoint, reader::SourceGroups};
 use crate::manager::{MirrorContext, fault, omission, omission_in, rounds::Scope};
 
 /// The approximate size of one write, well below the default `message.max.bytes`.
@@ -39,6 +40,18 @@ impl SharesWritten {
     /// `topics` are sorted.
     pub(super) fn retain(&mut self, topics: &[Arc<str>]) {
         self.0.retain(|(_, topic), _| topics.binary_search(topic).is_ok());
+    }
+
+    /// Lists the start offsets here that the source lacks, and that are not known to be copies. They may be from before
+    /// a restart, or this cluster's own, so they are not deleted.
+    pub(super) fn unexplained(&self, mirror: &MirrorConfig, idle: &[ShareKey], source: &SourceGroups) -> Vec<Omission> {
+        let selected = idle.iter().filter(|(group, _)| source.has_all_listings && mirror.groups_include.matches(group));
+        let unknown = selected.filter(|key| !self.0.contains_key(*key) && !source.has_offsets(&key.0, &key.1));
+        let notes = unknown.map(|(group, topic)| {
+            let detail = format!("it keeps its start offsets in {topic}, although the source shows none");
+            omission_in(topic, group, fault(MirrorFaultKind::Differs, detail))
+        });
+        notes.collect()
     }
 
     fn has(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
@@ -90,13 +103,10 @@ impl Writer {
                 scope.omissions.push(omission_in(&key.1, &key.0, fault));
             }
         }
-        let has_topic = |(group, topic): &ShareKey| {
-            let keys =
-                (Arc::clone(group), Arc::clone(topic), i32::MIN)..=(Arc::clone(group), Arc::clone(topic), i32::MAX);
-            source.commits.range(keys.clone()).next().is_some() || source.unknown.range(keys).next().is_some()
-        };
         // The source also forgets the offsets of a topic that it has deleted, whose copy stays.
-        let is_deleted = |key: &ShareKey| is_share(&key.0) && !has_topic(key) && checkpoint.has_topic(&key.1);
+        let is_deleted = |(group, topic): &ShareKey| {
+            is_share(group) && !source.has_offsets(group, topic) && checkpoint.has_topic(topic)
+        };
         for (key, offsets) in written.0.iter().filter(|(key, _)| is_deleted(key)) {
             shares.push((key.clone(), Vec::new(), of_group(&key.0).unmirror(offsets.clone(), cx.now)));
         }

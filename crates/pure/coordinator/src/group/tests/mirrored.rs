@@ -3,6 +3,7 @@
 use protocol::types::Offset;
 
 use super::*;
+use crate::group::Copies;
 use crate::group::{MirroredOffset, NotMirrored};
 
 fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
@@ -152,10 +153,11 @@ fn only_a_copy_is_deleted_with_the_sources_offset() {
     let deleted = || MirroredOffset { offset: None, ..source(0, 99) };
     let copies = |bench: &mut Bench| bench.ask(0, Body::MirroredOffsets(&["t1".into()]));
     copy(&mut bench, 15, 99);
-    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(vec![("g".into(), "t1".into(), 0)])));
+    let expected = Copies { offsets: vec![("g".into(), "t1".into(), 0)], ..Copies::default() };
+    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(expected)));
     assert_eq!((skipped(&mut bench, deleted()), bench.fetch("t1").0), (None, -1));
     commit(&mut bench, 7);
-    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(Vec::new())));
+    assert_eq!(copies(&mut bench), Response::MirroredOffsets(Ok(Copies::default())));
     assert_eq!((skipped(&mut bench, deleted()), bench.fetch("t1").0), (None, 7));
 }
 
