@@ -8,7 +8,7 @@ use std::{
 
 use metadata::{
     MetadataVersion,
-    mirror::{MirrorConfig, Phase, TopicMirror, TopicState},
+    mirror::{MirrorConfig, Phase, TopicMirror, TopicState, can_be_mirrored},
 };
 use protocol::{
     messages::{
@@ -16,6 +16,7 @@ use protocol::{
         delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
     },
+    sorted::SortedSet,
     status::{MirrorFault, MirrorFaultKind, SyncTask},
 };
 use server_common::RawResponse;
@@ -167,8 +168,10 @@ fn calls(
             members.get(name).is_some_and(|it| matches!(it.state, TopicState::Mirroring | TopicState::Paused));
         !follows && TopicMirror::of_topic(cx.image, name).is_none_or(|it| !it.is_orphan)
     };
-    let others = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
-    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, opposite };
+    let others: SortedSet<_> = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
+    let is_own = |name: &&Arc<str>| can_be_mirrored(name) && TopicMirror::of_topic(cx.image, name).is_none();
+    let own = others.iter().filter(is_own).filter(|name| !opposite.topics.contains(*name)).cloned().collect();
+    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, own: &own, opposite };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
         let has_match = bindings(listings).any(|acl| expression.matches(&acl.principal.to_text()));
@@ -188,6 +191,21 @@ fn calls(
     for (principal, other) in &plan.contested {
         let detail = format!("the mirror {other} also copies this principal's ACLs, so neither changes them");
         scope.omissions.push(omission_of(principal, fault(MirrorFaultKind::Unsupported, detail)));
+    }
+    for (principal, other) in &plan.contested_by_source {
+        let detail = format!(
+            "the source's mirror {other} copies this principal's ACLs the other way, so those of groups, transactional \
+             IDs and wildcards are not copied; make them equal by hand, or select the principal in only one mirror"
+        );
+        scope.omissions.push(omission_of(principal, fault(MirrorFaultKind::Differs, detail)));
+    }
+    for acl in &plan.kept_denials {
+        let detail = format!(
+            "its denial on the topics {} is kept although the source lacks it, because it also applies to this \
+             cluster's own topics; remove it here if it is obsolete",
+            acl.topic_pattern()
+        );
+        scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));
     }
     let (create, delete): (Encoder, Encoder) = (create, delete);
     let steps = [

@@ -1,6 +1,7 @@
 //! Decides which way the ACLs flow that belong to no single topic, while two clusters mirror from each other.
 //!
-//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree.
+//! The mirror that was started last leaves them alone. Both clusters can read both sides' states, so they agree. If
+//! neither was ever started, nothing says which cluster is right, so both leave alone the principals that they share.
 
 use std::{
     sync::Arc,
@@ -9,7 +10,7 @@ use std::{
 
 use metadata::{
     config::ResourceType,
-    mirror::{TOPIC_CONFIG, TopicMirror, TopicState, can_be_mirrored},
+    mirror::{Patterns, TOPIC_CONFIG, TopicMirror, TopicState, can_be_mirrored, config_name, keys, split_config_name},
 };
 use protocol::{
     ErrorCode,
@@ -18,7 +19,7 @@ use protocol::{
         metadata::MetadataRequest,
     },
     sorted::SortedSet,
-    status::{MirrorFault, MirrorFaultKind},
+    status::{MirrorFault, MirrorFaultKind, Omission},
     types::Timestamp,
 };
 use server_common::RawResponse;
@@ -38,6 +39,7 @@ use crate::{
 enum Purpose {
     Topics,
     States,
+    Principals,
 }
 
 /// What the source mirrors from this cluster.
@@ -46,6 +48,8 @@ pub(in crate::manager) struct Opposite {
     pub(super) topics: SortedSet<Arc<str>>,
     /// Whether its mirror decides about the ACLs that belong to no single topic.
     pub(super) prevails: bool,
+    /// The mirrors with the same claim to those ACLs as ours, each with the principals that it selects.
+    pub(super) rivals: Vec<(Arc<str>, Patterns)>,
 }
 
 /// Looks for the source's copies of this cluster's topics.
@@ -55,6 +59,8 @@ pub(in crate::manager) struct Survey {
     /// Whether the mirror has taken over topics, as in a switchover.
     has_switched: bool,
     is_denied: bool,
+    /// `None` until all copies are known.
+    opposite: Option<Opposite>,
 }
 
 impl Survey {
@@ -63,26 +69,63 @@ impl Survey {
         requests.push(Purpose::Topics, request_metadata(cx, &mut scope.client, Target::Any, None));
         let members = cx.members(&scope.mirror);
         let has_switched = members.values().any(|it| it.aligned_at.is_some() || it.state == TopicState::LogAlignment);
-        Self { requests, copies: Vec::new(), has_switched, is_denied: false }
+        Self { requests, copies: Vec::new(), has_switched, is_denied: false, opposite: None }
     }
 
     pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<Opposite, MirrorFault>> {
-        while let Some((purpose, response)) = ready!(self.requests.poll(cx, &mut scope.client)) {
-            match purpose {
-                Purpose::Topics => self.request_states(cx, scope, &response?)?,
-                Purpose::States => self.take_states(cx, scope, &response?)?,
+        loop {
+            while let Some((purpose, response)) = ready!(self.requests.poll(cx, &mut scope.client)) {
+                match purpose {
+                    Purpose::Topics => self.request_states(cx, scope, &response?)?,
+                    Purpose::States => self.take_states(cx, scope, &response?)?,
+                    Purpose::Principals => self.take_principals(scope, &response?)?,
+                }
+            }
+            match self.opposite.take() {
+                Some(opposite) => return Poll::Ready(Ok(opposite)),
+                None => self.opposite = Some(self.decide(cx, scope)),
             }
         }
+    }
+
+    fn decide(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Opposite {
         let own = cx.members(&scope.mirror).into_values().collect::<Vec<_>>();
         let (topics, copies): (_, Vec<_>) = std::mem::take(&mut self.copies).into_iter().unzip();
         let prevails = yields(&own, &copies);
         // Yielding on a suspicion would end the copying of ACLs after every complete switchover.
-        if self.has_switched && self.is_denied && !prevails {
-            let detail = "the source may still mirror from this cluster, and then the two mirrors undo each other's \
-                          changes; grant DescribeConfigs on all topics there, so that this one can tell";
-            scope.omissions.push(omission(fault(MirrorFaultKind::Hidden, detail)));
+        if self.is_denied && !prevails {
+            scope.omissions.push(hidden("all topics"));
         }
-        Poll::Ready(Ok(Opposite { topics, prevails }))
+        let live = copies.iter().filter(|copy| !copy.is_orphan);
+        let mirrors = live.map(|copy| &*copy.name).collect::<SortedSet<_>>();
+        if !mirrors.is_empty() && !prevails && !yields(&copies, &own) {
+            let configs = mirrors.iter().map(|name| config_name(name, keys::ACL_PRINCIPALS).into());
+            let defaults = DescribeConfigsResource {
+                resource_type: ResourceType::Broker.code(),
+                resource_name: "".into(),
+                configuration_keys: Some(configs.collect()),
+            };
+            let request = DescribeConfigsRequest { resources: vec![defaults], ..Default::default() };
+            self.requests.send(cx, &mut scope.client, Target::Any, Purpose::Principals, request);
+        }
+        Opposite { topics, prevails, rivals: Vec::new() }
+    }
+
+    fn take_principals(&mut self, scope: &mut Scope, response: &RawResponse) -> Result<(), MirrorFault> {
+        for result in decode::<DescribeConfigsRequest<'_>>(response)?.results {
+            match result.error_code {
+                ErrorCode::NONE => {}
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED => scope.omissions.push(hidden("the cluster")),
+                error => return Err(rejected("DescribeConfigs", error)),
+            }
+            let rivals = result.configs.iter().filter_map(|config| {
+                let (name, value) = (config.name.to_text(), config.value.as_ref()?.to_text());
+                let (mirror, _) = split_config_name(&name).filter(|(_, key)| *key == keys::ACL_PRINCIPALS)?;
+                Some((Arc::from(mirror), Patterns::new(value.trim()).ok()?))
+            });
+            self.opposite.get_or_insert_default().rivals.extend(rivals);
+        }
+        Ok(())
     }
 
     fn request_states(
@@ -138,6 +181,14 @@ impl Survey {
         }
         Ok(())
     }
+}
+
+fn hidden(resource: &str) -> Omission {
+    let detail = format!(
+        "the source may mirror from this cluster, and then the two mirrors can undo each other's changes; grant \
+         DescribeConfigs on {resource} there, so that this one can tell"
+    );
+    omission(fault(MirrorFaultKind::Hidden, detail))
 }
 
 /// `own` are this mirror's topics that have not stopped, and `copies` the source's copies of this cluster's topics.

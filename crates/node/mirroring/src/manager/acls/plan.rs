@@ -50,6 +50,11 @@ impl Binding<'_> {
         if self.pattern_type == PatternType::Prefixed.code() { Some(name) } else { (name == ANY).then(Cow::default) }
     }
 
+    /// A wildcard or prefixed resource, as in `shop.*`.
+    pub(super) fn topic_pattern(&self) -> String {
+        format!("{}*", self.topic_prefix().unwrap_or_default())
+    }
+
     fn denies_everyone(&self) -> bool {
         self.is_denial() && self.principal == EVERYONE
     }
@@ -61,6 +66,8 @@ pub(super) struct Reach<'a> {
     pub(super) members: &'a Members,
     /// This cluster's topics that do not follow the source, except orphans.
     pub(super) others: &'a SortedSet<Arc<str>>,
+    /// Those of them that no mirror has ever copied in either direction, except the brokers' internal topics.
+    pub(super) own: &'a SortedSet<Arc<str>>,
     pub(super) opposite: &'a Opposite,
 }
 
@@ -69,15 +76,32 @@ pub(super) struct Reach<'a> {
 enum Claim {
     None,
     /// Nothing is granted or deleted, but the denial of a topic is created.
-    Denial {
-        has_yielded: bool,
-    },
+    Denial,
+    /// The same, because the source's own mirror is responsible.
+    Yielded,
+    /// The same, because the source's own mirror would undo any change.
+    Contested,
     Full,
 }
 
 impl Reach<'_> {
+    /// The source's mirror that also copies the ACLs of this principal.
+    fn rival(&self, acl: &Binding<'_>) -> Option<&Arc<str>> {
+        let mut rivals = self.opposite.rivals.iter();
+        rivals.find(|(_, principals)| principals.matches(&acl.principal.to_text())).map(|(name, _)| name)
+    }
+
+    /// Whether deleting it could open one of this cluster's own topics.
+    fn protects_own_topic(&self, acl: &Binding<'_>) -> bool {
+        acl.is_denial() && acl.topic_prefix().is_some_and(|prefix| covers(&prefix, self.own))
+    }
+
     fn claim(&self, acl: &Binding<'_>) -> Claim {
-        let shared = if self.opposite.prevails { Claim::Denial { has_yielded: true } } else { Claim::Full };
+        let shared = match () {
+            () if self.opposite.prevails => Claim::Yielded,
+            () if self.rival(acl).is_some() => Claim::Contested,
+            () => Claim::Full,
+        };
         if acl.resource_type != ResourceKind::Topic.code() {
             return shared;
         }
@@ -101,7 +125,7 @@ impl Reach<'_> {
             () if covers_member && !covers(prefix, self.others) => Claim::Full,
             () if !covers_member && has_moved => Claim::None,
             () if covers_member || self.mirror.owns(prefix) || self.mirror.owns(&new_name) => shared,
-            () if self.mirror.topics_include.iter().any(may_cover) => Claim::Denial { has_yielded: false },
+            () if self.mirror.topics_include.iter().any(may_cover) => Claim::Denial,
             () => Claim::None,
         }
     }
@@ -111,7 +135,7 @@ impl Reach<'_> {
         acl.is_denial()
             && match self.claim(acl) {
                 Claim::None => false,
-                Claim::Denial { .. } => acl.resource_type == ResourceKind::Topic.code(),
+                Claim::Denial | Claim::Yielded | Claim::Contested => acl.resource_type == ResourceKind::Topic.code(),
                 Claim::Full => true,
             }
     }
@@ -130,6 +154,10 @@ pub(super) struct Plan<'a> {
     pub(super) old_denials: Vec<Binding<'a>>,
     /// The principals whose ACLs differ but stay unchanged, each with another mirror that selects it.
     pub(super) contested: SortedMap<String, Arc<str>>,
+    /// The same for mirrors of the source.
+    pub(super) contested_by_source: SortedMap<String, Arc<str>>,
+    /// The denials that the source lacks, but that stay because they also apply to this cluster's own topics.
+    pub(super) kept_denials: Vec<Binding<'a>>,
     /// Whether ACLs differ that are left to the source's own mirror.
     pub(super) has_yielded: bool,
 }
@@ -155,7 +183,9 @@ pub(super) fn plan<'a>(
         }
         let claim = reach.claim(acl);
         if claim != Claim::Full && (is_deletion || !reach.creates_denial(acl)) {
-            plan.has_yielded |= claim == Claim::Denial { has_yielded: true };
+            plan.has_yielded |= claim == Claim::Yielded;
+            let rival = reach.rival(acl).filter(|_| claim == Claim::Contested);
+            plan.contested_by_source.extend(rival.map(|rival| (principal.into_owned(), Arc::clone(rival))));
             return false;
         }
         let rival = others.iter().find(|other| {
@@ -190,6 +220,7 @@ pub(super) fn plan<'a>(
     (plan.new_denials, plan.new_grants) = new.cloned().partition(Binding::is_denial);
     let old = local.difference(&source).filter(|acl| owns(acl, true));
     (plan.old_denials, plan.old_grants) = old.cloned().partition(Binding::is_denial);
+    plan.kept_denials = plan.old_denials.extract_if(.., |acl| reach.protects_own_topic(acl)).collect();
     plan
 }
 
@@ -231,6 +262,7 @@ mod tests {
                 mirror: &mirrors[0],
                 members: &Members::new(),
                 others: &SortedSet::new(),
+                own: &SortedSet::new(),
                 opposite: &Opposite::default(),
             },
             mirrors,
@@ -270,6 +302,7 @@ mod tests {
             mirror: &mirror("dr", "User:.*", "active"),
             members: &Members::new(),
             others: &SortedSet::new(),
+            own: &SortedSet::new(),
             opposite: &Opposite::default(),
         };
         let plan = plan(&reach, &[], source.iter().cloned(), acls(""));
@@ -289,9 +322,10 @@ mod tests {
         };
         let members =
             ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
-        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields };
+        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields, rivals: Vec::new() };
         let (members, others) = (&members.into(), &["shop.b.2".into()].into());
-        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, opposite };
+        let reach =
+            Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, own: &SortedSet::new(), opposite };
         let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
         [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
     }
@@ -326,11 +360,23 @@ mod tests {
             mirror: &mirror("dr", "User:[ab]", "active"),
             members: &members,
             others: &SortedSet::new(),
+            own: &SortedSet::new(),
             opposite: &Opposite::default(),
         };
         for (granted, expected) in [("*", "-* -a"), ("t", "")] {
             let plan = plan(&reach, &[], on("+a", granted).chain(on("-a -b -*", "secret")), acls(""));
             assert_eq!(plan.new_denials, on(expected, "secret").collect::<Vec<_>>(), "{granted}");
+        }
+    }
+
+    #[test]
+    fn a_wide_denial_stays_while_it_applies_to_a_topic_of_this_cluster() {
+        let (mirror, opposite) = (&mirror("dr", "User:.*", "active"), &Opposite::default());
+        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
+        for (own, expected) in [(SortedSet::new(), [1, 1, 0]), (["own".into()].into(), [1, 0, 1])] {
+            let local = acls("+a -b").map(|acl| Binding { resource_name: "*".into(), ..acl });
+            let plan = plan(&Reach { mirror, members, others: &own, own: &own, opposite }, &[], acls(""), local);
+            assert_eq!([plan.old_grants, plan.old_denials, plan.kept_denials].map(|acls| acls.len()), expected);
         }
     }
 
