@@ -296,8 +296,9 @@ pub(crate) async fn run(context: &mut Context, command: &Mirror) -> Result<()> {
             if !consent.is_given(out, &plan, plans::print_stop, "Stop mirroring?")? {
                 return Ok(());
             }
+            let shown = plan.not_copied.clone();
             let result = until_stopped(&mut plan, &admin, report).await;
-            out.print_outcome(&plan, result, |out, ()| plans::print_stopped(out, &plan))
+            out.print_outcome(&plan, result, |out, ()| plans::print_stopped(out, &plan, &shown))
         }
         Action::Start { selection: Selection { name, topics, timeout }, consent } => {
             let mut plan = StartPlan::new(&admin, name, topics.as_ref(), *timeout).await?;
@@ -305,11 +306,7 @@ pub(crate) async fn run(context: &mut Context, command: &Mirror) -> Result<()> {
                 return Ok(());
             }
             let result = until_stopped(&mut plan, &admin, report).await;
-            out.print_outcome(&plan, result, |out, ()| {
-                Ok(out.advice(format!(
-                    "The topics are read-only. `milena mirror describe {name}` shows their progress."
-                ))?)
-            })
+            out.print_outcome(&plan, result, |out, ()| plans::print_started(out, &plan))
         }
         Action::Recover { selection: Selection { name, topics, timeout }, consent, .. } => {
             let mut plan = RecoverPlan::new(&admin, name, topics.as_ref(), *timeout, &log).await?;

@@ -49,6 +49,23 @@ pub(super) fn print_start(out: &mut Out, plan: &StartPlan) -> Result<()> {
     Ok(out.line(format!("New topics there are copied if they match {}", plan.include))?)
 }
 
+pub(super) fn print_started(out: &mut Out, plan: &StartPlan) -> Result<()> {
+    print_not_at_source(out, &plan.mirror, &plan.not_at_source)?;
+    let mirror = &plan.mirror;
+    Ok(out.advice(format!("The topics are read-only. `milena mirror describe {mirror}` shows their progress."))?)
+}
+
+fn print_not_at_source(out: &mut Out, mirror: &str, names: &[String]) -> Result<()> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let topics = topics(&names.iter().collect::<Vec<_>>());
+    out.line(format!("The source lacks {topics}. These records exist only here, and no cluster accepts new ones."))?;
+    Ok(out.advice(format!(
+        "If a topic is still in use, make it writable here with `milena mirror stop {mirror} --topics NAME`."
+    ))?)
+}
+
 pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
     let topics = topics(&plan.topics.iter().collect::<Vec<_>>());
     if plan.is_forced {
@@ -74,21 +91,22 @@ pub(super) fn print_stop(out: &mut Out, plan: &StopPlan) -> Result<()> {
     if plan.ends_mirror {
         out.line("New topics and ACLs are no longer copied.")?;
     }
-    print_not_copied(out, plan)
+    print_not_copied(out, plan.not_copied.iter())
 }
 
-fn print_not_copied(out: &mut Out, plan: &StopPlan) -> Result<()> {
-    Ok(plan.not_copied.iter().try_for_each(|line| out.line(format!("Not copied: {line}")))?)
+fn print_not_copied<'a>(out: &mut Out, mut lines: impl Iterator<Item = &'a String>) -> Result<()> {
+    Ok(lines.try_for_each(|line| out.line(format!("Not copied: {line}")))?)
 }
 
-pub(super) fn print_stopped(out: &mut Out, plan: &StopPlan) -> Result<()> {
+/// `shown` are the omissions that the plan has listed.
+pub(super) fn print_stopped(out: &mut Out, plan: &StopPlan, shown: &[String]) -> Result<()> {
     out.line(match plan.topics.len() {
         0 if plan.ends_mirror => "Stopped the mirror. It had no read-only topics.".to_owned(),
         0 => "The topics had already stopped. The mirror has released their names.".to_owned(),
         count => format!("Stopped mirroring {}. Clients can now write here.", text::counted(count as i64, "topic")),
     })?;
-    // The list may have changed while a planned stop was waiting.
-    if plan.is_forced { Ok(()) } else { print_not_copied(out, plan) }
+    // The list may have grown while a planned stop was waiting.
+    print_not_copied(out, plan.not_copied.iter().filter(|line| !plan.is_forced && !shown.contains(line)))
 }
 
 pub(super) fn print_recover(out: &mut Out, plan: &RecoverPlan) -> Result<()> {
@@ -116,12 +134,13 @@ pub(super) fn print_recover(out: &mut Out, plan: &RecoverPlan) -> Result<()> {
         let partitions = text::counted(group.offsets.len() as i64, "partition");
         out.line(format!("The offsets of group {} are lowered in {partitions}.", group.id))?;
     }
-    Ok(())
+    print_not_at_source(out, &plan.mirror, &plan.not_at_source)
 }
 
 pub(super) fn print_recovered(out: &mut Out, plan: &RecoverPlan) -> Result<()> {
     if plan.is_empty() {
         out.line("No partition has diverged from the source.")?;
+        print_not_at_source(out, &plan.mirror, &plan.not_at_source)?;
     }
     if !plan.cuts.is_empty() {
         out.line(format!("Truncated {}.", text::counted(plan.cuts.len() as i64, "partition")))?;

@@ -134,3 +134,52 @@ fn acls_follow_their_topics_and_the_others_flow_one_way() {
     west.until(|| ["User:topic", "User:group"].into_iter().all(|it| has_acl(&west, it)).then_some(()));
     assert!(has_acl(&west, "User:moved") && has_acl(&west, "User:local") && !has_acl(&east, "User:local"));
 }
+
+#[test]
+fn opposite_mirrors_that_share_a_principal_report_it_instead_of_undoing_each_other() {
+    let secured = format!("{AUTHORIZER}{SUPER_USER}");
+    let (east, west) = (east(&secured), west(&secured));
+    fill(&east, "a", 1);
+    fill(&west, "b", 1);
+    create_mirror(&west, "dr", &east, "--topics a --acls 'User:(both|east)'");
+    create_mirror(&east, "back", &west, "--topics b --acls User:both");
+    await_records(&west, "a", "0\n");
+    await_records(&east, "b", "0\n");
+    await_rounds(&east, "back");
+    east.ok("acl add User:both read group g");
+    east.ok("acl add User:east read group g");
+    assert!(await_omission(&west, "dr", "differs", "User:both").contains("mirror back"));
+    assert!(await_omission(&east, "back", "differs", "User:both").contains("mirror dr"));
+    west.until(|| has_acl(&west, "User:east").then_some(()));
+    assert!(has_acl(&east, "User:both") && !has_acl(&west, "User:both"));
+}
+
+#[test]
+fn a_wildcard_denial_keeps_protecting_the_destinations_own_topics() {
+    let secured = format!("{AUTHORIZER}{SUPER_USER}");
+    let (east, west) = (east(&secured), west(&secured));
+    fill(&east, "a", 1);
+    fill(&west, "own", 1);
+    west.ok("acl add User:banned read topic '*' --deny");
+    create_mirror(&west, "dr", &east, "--topics a --acls 'User:.*'");
+    assert!(await_omission(&west, "dr", "differs", "User:banned").contains("own topics"));
+    assert!(has_acl(&west, "User:banned"));
+}
+
+#[test]
+fn a_failback_names_the_topics_that_never_reached_the_other_cluster() {
+    let (east, west) = (east(""), west(""));
+    fill(&east, "orders", 1);
+    create_mirror(&west, "dr", &east, "--topics '.*'");
+    create_mirror(&east, "back", &west, "");
+    await_records(&west, "orders", "0\n");
+    west.ok("mirror stop dr --force --yes");
+    fill(&east, "late", 1);
+    let started = east.ok("mirror start back --topics '.*' --yes");
+    await_omission(&east, "back", "topic_deleted", "late");
+    // A slow machine may find out only after the command has stopped waiting.
+    assert!(!started.contains("lacks") || started.contains("lacks 1 topic (late)"), "{started}");
+    assert_eq!(json(&east, "mirror recover back --dry-run")["not_at_source"], serde_json::json!(["late"]));
+    east.ok("mirror stop back --topics late --yes");
+    assert!(is_writable(&east, "late") && !is_writable(&east, "orders"));
+}

@@ -18,6 +18,7 @@ use tools_common::{Change, Error, Plan, Progress, Resource, ResultExt as _, ToJs
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, Waiting,
     recover_groups::{LoweredGroup, groups_to_lower},
+    report::names_of_orphans,
     transition::{confirm, poll, reasons, update},
 };
 
@@ -70,6 +71,8 @@ pub struct RecoverPlan {
     pub groups: Vec<LoweredGroup>,
     /// The failed partitions that this plan does not fix, with their reasons.
     pub remaining: Vec<String>,
+    /// The topics whose records are all stranded here, because the source does not have them. They stay as they are.
+    pub not_at_source: Vec<String>,
     patterns: Option<Patterns>,
     timeout: Duration,
     is_applied: bool,
@@ -147,6 +150,7 @@ impl RecoverPlan {
             recopies,
             groups: Vec::new(),
             remaining: reasons(others.into_iter(), |_, partition| partition.reason()),
+            not_at_source: names_of_orphans(mirror.select(patterns)?.into_iter()),
             patterns: patterns.cloned(),
             timeout,
             is_applied: false,
@@ -325,6 +329,7 @@ impl ToJson for RecoverPlan {
             "recopied_topics": recopies.collect::<Json>(),
             "lowered_groups": self.groups.iter().map(|group| &*group.id).collect::<Json>(),
             "still_failed": self.remaining,
+            "not_at_source": self.not_at_source,
         })
     }
 }

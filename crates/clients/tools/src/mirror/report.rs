@@ -256,6 +256,10 @@ pub(super) fn problems<'a>(
     of_partitions.into_iter().chain(lines(omissions)).collect()
 }
 
+pub(super) fn names_of_orphans<'a>(topics: impl Iterator<Item = &'a MirrorTopic>) -> Vec<String> {
+    topics.filter(|topic| topic.state() == PartitionState::Orphaned).map(|topic| topic.name.clone()).collect()
+}
+
 pub(super) fn lines(omissions: &Omissions) -> Vec<String> {
     let mut lines =
         Vec::from_iter(omissions.iter().map(|(task, it)| format!("{}: {it}", super::json::task_name(task))));

@@ -4,14 +4,19 @@ use std::{convert::Infallible, time::Duration};
 
 use client::Admin;
 use metadata::mirror::{Patterns, Phase, Released, TopicMirror, TopicState, config_name, keys};
+use protocol::status::{MirrorFault, MirrorFaultKind};
 use serde_json::{Value as Json, json};
-use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Value, cancellable};
+use tokio::time::Instant;
+use tools_common::{Change, Error, Plan, Progress, ResultExt as _, ToJson, Unattended, Value, cancellable};
 
 use super::{
-    MirrorGuard, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
-    report::{memberships, stored_one},
-    transition::{confirm, set_released, update},
+    Mirror, MirrorGuard, MirrorTopic, Waiting, acls_to_change, cluster_defaults, config_change, phase_change,
+    report::{memberships, names_of_orphans, stored_one},
+    transition::{confirm, poll, set_released, update},
 };
+
+/// How long `start` waits to learn whether the source has the topics. A silent source must not fail the command.
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub struct StartPlan {
@@ -23,6 +28,8 @@ pub struct StartPlan {
     started: Vec<String>,
     /// Copies of topics that the source has deleted. They stay writable.
     pub orphans: Vec<String>,
+    /// The started topics that the source turned out not to have. No cluster accepts their writes.
+    pub not_at_source: Vec<String>,
     /// The new `topics.released`, if the mirror takes names back.
     released: Option<Released>,
     /// The mirror's `topics.include` afterward, so that matching topics created at the source are copied too.
@@ -65,6 +72,7 @@ impl StartPlan {
             topics,
             started,
             orphans,
+            not_at_source: Vec::new(),
             released,
             include,
             timeout,
@@ -86,8 +94,24 @@ impl StartPlan {
         }
         let settings = [include, phase_change(name, Phase::Active)];
         admin.alter_configs(&cluster_defaults(), &settings, false).await.requires(acls_to_change())?;
-        confirm(admin, name, &revisions, self.timeout, progress, |_, _| None).await.map(drop)
+        confirm(admin, name, &revisions, self.timeout, progress, |_, _| None).await?;
+        let is_started = |topic: &&MirrorTopic| revisions.contains_key(&topic.name);
+        let pending = |mirror: &Mirror, _| {
+            let unknown = mirror.topics.iter().filter(is_started).filter(|topic| !has_contacted_source(topic));
+            Ok(unknown.map(|topic| topic.name.clone()).collect())
+        };
+        let deadline = Instant::now() + self.timeout.min(FIRST_CONTACT_TIMEOUT);
+        let (mirror, _) = poll(admin, name, deadline, &Unattended, pending).await?;
+        self.not_at_source = names_of_orphans(mirror.topics.iter().filter(is_started));
+        Ok(())
     }
+}
+
+fn has_contacted_source(topic: &MirrorTopic) -> bool {
+    let mut statuses = topic.partitions.iter().filter_map(|partition| partition.status.as_ref());
+    // A missing topic counts as unreachable at first.
+    let is_conclusive = |fault: &MirrorFault| fault.kind != MirrorFaultKind::Unreachable;
+    topic.mirror.is_orphan || statuses.any(|status| status.fault.as_ref().map_or(status.is_settled, is_conclusive))
 }
 
 impl Plan for &mut StartPlan {
@@ -115,6 +139,7 @@ impl ToJson for StartPlan {
             "topics": self.topics,
             "topics_include": self.include,
             "orphans": self.orphans,
+            "not_at_source": self.not_at_source,
         })
     }
 }
