@@ -308,7 +308,7 @@ impl Copier {
     /// The same at a later time, because the local log is not ready.
     pub fn postpone(&mut self, reason: Option<MirrorFault>, until: Monotonic) {
         if let Phase::FindSuccessors(scan) = std::mem::replace(&mut self.phase, Phase::Idle) {
-            self.interrupted_scan = Some(scan).filter(|_| !self.is_partial);
+            self.interrupted_scan = Some(scan);
         }
         (self.doubt, self.refresh_at, self.retry_at) = (None, None, until);
         self.fault = reason.or(self.fault.take());
@@ -490,8 +490,8 @@ impl Copier {
         self.is_partial |= log.has_skipped_repairable();
         if !search.is_done() {
             (self.phase, self.doubt) = (Phase::Compare(search), None);
-        } else if self.is_partial && search.is_unverified() {
-            // The repair may restore records that differ, and later ones would bury them.
+        } else if self.is_partial && search.matches_to() < self.local.end {
+            // If the skipped records match, `mirror recover` must not delete them. If not, copying would bury that.
             return Err(awaits_repair());
         } else if let Some(scan) = scan {
             protocol::mark!("mirror.seeks-successors");
@@ -511,8 +511,7 @@ impl Copier {
 
     fn conclude(&mut self, divergence: Option<MirrorFault>, now: Monotonic) {
         if let Some(divergence) = divergence {
-            // The skipped records may match, and `mirror recover` would offer to delete them.
-            return self.fail(if self.is_partial { awaits_repair() } else { divergence }, now);
+            return self.fail(divergence, now);
         }
         self.has_diverged = false;
         if self.mode == Mode::Align {
@@ -725,7 +724,8 @@ fn withheld(offset: Offset) -> MirrorFault {
 }
 
 fn awaits_repair() -> MirrorFault {
-    fault(MirrorFaultKind::Destination, "the comparison is waiting for the repair of corrupt records")
+    let detail = "the comparison is waiting for the repair of corrupt records; start or reassign any offline replica";
+    fault(MirrorFaultKind::Destination, detail)
 }
 
 fn missed_compaction(end: Offset) -> MirrorFault {

@@ -177,7 +177,7 @@ impl Search {
         (self.cursor, self.is_window) = (self.from, false);
     }
 
-    fn matches_to(&self) -> Offset {
+    pub(super) fn matches_to(&self) -> Offset {
         if self.has_match { self.low } else { self.local.start.min(self.source_start) }
     }
 
@@ -187,21 +187,17 @@ impl Search {
         SuccessorScan::new(from.max(self.same_to), &self.local, self.matches_to(), log)
     }
 
-    /// Whether records after the last match could not be compared.
-    pub(super) fn is_unverified(&self) -> bool {
-        match self.has_match {
+    /// The result. Removing the local records from its offset on leaves a prefix of the source's log.
+    pub(super) fn divergence(&self) -> Option<MirrorFault> {
+        let is_unverified = match self.has_match {
             true => self.unverified > self.low,
             // An empty log may start after records that were only ever written to the source.
             false => self.local.start.min(self.source_start) < self.local.end,
-        }
-    }
-
-    /// The result. Removing the local records from its offset on leaves a prefix of the source's log.
-    pub(super) fn divergence(&self) -> Option<MirrorFault> {
+        };
         let offset = self.matches_to();
         let detail = match () {
             () if self.differs => format!("the log differs from the source's from offset {offset} on"),
-            () if self.is_strict && self.is_unverified() => {
+            () if self.is_strict && is_unverified => {
                 format!("the records from offset {offset} on cannot be compared, because one cluster has removed them")
             }
             () => return None,
