@@ -169,8 +169,8 @@ fn calls(
         !follows && TopicMirror::of_topic(cx.image, name).is_none_or(|it| !it.is_orphan)
     };
     let others: SortedSet<_> = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
-    let is_own = |name: &&Arc<str>| can_be_mirrored(name) && TopicMirror::of_topic(cx.image, name).is_none();
-    let own = others.iter().filter(is_own).filter(|name| !opposite.topics.contains(*name)).cloned().collect();
+    let is_foreign = |name: &str| TopicMirror::of_topic(cx.image, name).is_none_or(|it| *it.name != *scope.mirror.name);
+    let own = others.iter().filter(|name| can_be_mirrored(name) && is_foreign(name)).cloned().collect();
     let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, own: &own, opposite };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
@@ -202,7 +202,7 @@ fn calls(
     for acl in &plan.kept_denials {
         let detail = format!(
             "its denial on the topics {} is kept although the source lacks it, because it also applies to this \
-             cluster's own topics; remove it here if it is obsolete",
+             cluster's own topics; if it is obsolete, pause any opposite mirror and remove it in both clusters",
             acl.topic_pattern()
         );
         scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));

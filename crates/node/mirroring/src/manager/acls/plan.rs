@@ -66,7 +66,7 @@ pub(super) struct Reach<'a> {
     pub(super) members: &'a Members,
     /// This cluster's topics that do not follow the source, except orphans.
     pub(super) others: &'a SortedSet<Arc<str>>,
-    /// Those of them that no mirror has ever copied in either direction, except the brokers' internal topics.
+    /// Those of them that never belonged to this mirror, except the brokers' internal topics.
     pub(super) own: &'a SortedSet<Arc<str>>,
     pub(super) opposite: &'a Opposite,
 }
