@@ -51,6 +51,10 @@ pub(super) fn print_start(out: &mut Out, plan: &StartPlan) -> Result<()> {
 
 pub(super) fn print_started(out: &mut Out, plan: &StartPlan) -> Result<()> {
     print_not_at_source(out, &plan.mirror, &plan.not_at_source)?;
+    if !plan.unchecked.is_empty() {
+        let topics = topics(&plan.unchecked.iter().collect::<Vec<_>>());
+        out.line(format!("The source has not confirmed yet that it has {topics}."))?;
+    }
     let mirror = &plan.mirror;
     Ok(out.advice(format!("The topics are read-only. `milena mirror describe {mirror}` shows their progress."))?)
 }

@@ -161,6 +161,8 @@ fn a_wildcard_denial_keeps_protecting_the_destinations_own_topics() {
     fill(&east, "a", 1);
     fill(&west, "own", 1);
     west.ok("acl add User:banned read topic '*' --deny");
+    create_mirror(&east, "backup", &west, "--topics own");
+    await_records(&east, "own", "0\n");
     create_mirror(&west, "dr", &east, "--topics a --acls 'User:.*'");
     assert!(await_omission(&west, "dr", "differs", "User:banned").contains("own topics"));
     assert!(has_acl(&west, "User:banned"));
@@ -175,10 +177,11 @@ fn a_failback_names_the_topics_that_never_reached_the_other_cluster() {
     await_records(&west, "orders", "0\n");
     west.ok("mirror stop dr --force --yes");
     fill(&east, "late", 1);
-    let started = east.ok("mirror start back --topics '.*' --yes");
-    await_omission(&east, "back", "topic_deleted", "late");
+    let started = json(&east, "mirror start back --topics '.*' --yes");
     // A slow machine may find out only after the command has stopped waiting.
-    assert!(!started.contains("lacks") || started.contains("lacks 1 topic (late)"), "{started}");
+    let names_it = |key: &str| started[key].as_array().unwrap().contains(&"late".into());
+    assert!(names_it("not_at_source") != names_it("unchecked"), "{started}");
+    await_omission(&east, "back", "topic_deleted", "late");
     assert_eq!(json(&east, "mirror recover back --dry-run")["not_at_source"], serde_json::json!(["late"]));
     east.ok("mirror stop back --topics late --yes");
     assert!(is_writable(&east, "late") && !is_writable(&east, "orders"));

@@ -30,6 +30,8 @@ pub struct StartPlan {
     pub orphans: Vec<String>,
     /// The started topics that the source turned out not to have. No cluster accepts their writes.
     pub not_at_source: Vec<String>,
+    /// Those about which the source has not responded yet.
+    pub unchecked: Vec<String>,
     /// The new `topics.released`, if the mirror takes names back.
     released: Option<Released>,
     /// The mirror's `topics.include` afterward, so that matching topics created at the source are copied too.
@@ -73,6 +75,7 @@ impl StartPlan {
             started,
             orphans,
             not_at_source: Vec::new(),
+            unchecked: Vec::new(),
             released,
             include,
             timeout,
@@ -101,8 +104,11 @@ impl StartPlan {
             Ok(unknown.map(|topic| topic.name.clone()).collect())
         };
         let deadline = Instant::now() + self.timeout.min(FIRST_CONTACT_TIMEOUT);
-        let (mirror, _) = poll(admin, name, deadline, &Unattended, pending).await?;
-        self.not_at_source = names_of_orphans(mirror.topics.iter().filter(is_started));
+        (self.not_at_source, self.unchecked) = match poll(admin, name, deadline, &Unattended, pending).await {
+            Ok((mirror, unchecked)) => (names_of_orphans(mirror.topics.iter().filter(is_started)), unchecked),
+            // The start itself has succeeded.
+            Err(_) => (Vec::new(), revisions.into_keys().collect()),
+        };
         Ok(())
     }
 }
@@ -140,6 +146,7 @@ impl ToJson for StartPlan {
             "topics_include": self.include,
             "orphans": self.orphans,
             "not_at_source": self.not_at_source,
+            "unchecked": self.unchecked,
         })
     }
 }
