@@ -30,6 +30,7 @@ pub(crate) const GROUP: &str = "workers";
 /// The version of ShareGroupHeartbeat and ShareFetch.
 const VERSION: i16 = 1;
 
+const GAP: i8 = 0;
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
@@ -198,11 +199,14 @@ impl ShareConsumer {
         }
         for acquired in &data.acquired_records {
             for offset in acquired.first_offset.0..=acquired.last_offset.0 {
-                if !received.contains(&offset) {
+                let is_gap = !received.contains(&offset);
+                // An operator discards records that only their leader had, if that loses them before they commit.
+                if is_gap && !(offset < log.end() && log.may_be_skipped(offset)) {
                     return Err(format!("offset {offset} is acquired, but the response has no record for it"));
                 }
                 cx.history.shares.check_delivery(offset, sent)?;
                 let kind = match cx.rng.u8(..20) {
+                    _ if is_gap => GAP,
                     _ if cx.is_ending || acquired.delivery_count >= LAST_DELIVERY => ACCEPT,
                     0 => continue,
                     1 | 2 => RELEASE,
@@ -267,6 +271,7 @@ impl Client for ShareConsumer {
     fn is_done(&self, history: &History) -> bool {
         let (shares, logs) = (&history.shares, &history.ledger.logs);
         let has_letter = |offset| self.dead_letter_log.is_some_and(|log| logs[log].dead_letters.contains(&offset));
-        shares.has_processed(logs[self.log].end()) && shares.rejected().all(has_letter)
+        let is_done = |offset| shares.has_processed(offset) || logs[self.log].may_be_skipped(offset);
+        (0..logs[self.log].end()).all(is_done) && shares.rejected().all(has_letter)
     }
 }

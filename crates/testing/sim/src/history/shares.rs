@@ -52,9 +52,8 @@ impl Shares {
         }
     }
 
-    /// Whether a member has processed each offset below `end`.
-    pub(crate) fn has_processed(&self, end: i64) -> bool {
-        (0..end).all(|offset| self.0.contains_key(&offset))
+    pub(crate) fn has_processed(&self, offset: i64) -> bool {
+        self.0.contains_key(&offset)
     }
 }
 
@@ -71,6 +70,6 @@ mod tests {
             |offset, epoch, at| shares.check_delivery(offset, (LeaderEpoch(epoch), Monotonic(at))).is_ok();
         assert!(!may_deliver(0, 2, 11) && !may_deliver(0, 3, 11));
         assert!(may_deliver(0, 1, 11) && may_deliver(0, 2, 9) && may_deliver(1, 2, 11));
-        assert!(shares.has_processed(2) && !shares.has_processed(3));
+        assert!(shares.has_processed(1) && !shares.has_processed(2));
     }
 }
