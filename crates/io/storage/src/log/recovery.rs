@@ -244,6 +244,7 @@ impl Log {
         let loaded = self.load_segments(input, &listing.bases, &expected.listed, warnings)?;
         if !is_metadata(&self.partition) {
             self.complete_epochs(stored_epochs, input)?;
+            self.confirm_last_epoch()?;
         }
         if !input.clean {
             self.restore_earlier_epochs()?;

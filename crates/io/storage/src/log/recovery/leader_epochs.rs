@@ -248,8 +248,31 @@ impl Log {
         }
         self.epochs = stored;
         self.epoch_trust.exact_from = self.end;
+        self.note_epochs_from(known.start)
+    }
+
+    /// Reads the last leader epoch from the batches if it is unverified, and the last batch has a lower one. With a
+    /// flipped bit in Kafka's checkpoint, an outdated replica would otherwise pass for the one with the longest log.
+    pub(super) fn confirm_last_epoch(&mut self) -> Result<(), OpenError> {
+        let last = self.end.plus(-1);
+        let claimed = self.epochs.entries().iter().rfind(|entry| entry.start <= last).copied();
+        let Some(claimed) = claimed.filter(|_| !self.epoch_trust.is_exact(last)) else { return Ok(()) };
+        let found = self.header_from(last).map(|header| header.partition_leader_epoch);
+        if !found.is_some_and(|epoch| (LeaderEpoch(0)..claimed.epoch).contains(&epoch)) {
+            return Ok(());
+        }
+        self.sync.epochs_changed |= self.epochs.truncate_end(claimed.start);
+        self.note_epochs_from(claimed.start)?;
+        // The epoch may have begun in remote segments.
+        if let Some(epoch) = self.epochs.epoch_of(self.segments[0].base) {
+            self.epochs.insert(epoch, claimed.start.min(self.segments[0].base));
+        }
+        Ok(())
+    }
+
+    fn note_epochs_from(&mut self, offset: Offset) -> Result<(), OpenError> {
         let segments = std::mem::take(&mut self.segments);
-        let mut later = segments.iter().filter(|segment| segment.next_offset > known.start);
+        let mut later = segments.iter().filter(|segment| segment.next_offset > offset);
         let result = later.try_for_each(|segment| self.note_epochs(segment, segment.next_offset));
         self.segments = segments;
         result

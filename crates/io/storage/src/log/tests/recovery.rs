@@ -302,6 +302,19 @@ fn indexes_that_kafka_preallocated_are_made_anew_after_its_kill() {
 }
 
 #[test]
+fn a_corrupt_checkpoint_of_another_program_does_not_raise_the_last_epoch() {
+    for clean in [false, true] {
+        let mut node = filled(&FaultDisk::new(1), clean);
+        let path = node.path(crate::epochs::FILE_NAME);
+        let written = node.open(small()).epochs().clone();
+        let [entry] = written.entries() else { panic!("{written:?}") };
+        write_file(&*node.disk, &path, format!("0\n1\n{} {}\n", entry.epoch.0 + 4, entry.start).as_bytes()).unwrap();
+        node.starts += 1;
+        assert_eq!(node.open(small()).epochs(), &written, "{clean}");
+    }
+}
+
+#[test]
 fn what_was_deleted_before_the_end_was_lost_does_not_come_back() {
     let disk = FaultDisk::new(1);
     let mut node = Node::new(&disk);
