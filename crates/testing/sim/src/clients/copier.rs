@@ -532,6 +532,14 @@ impl Copier {
                 self.member.lose();
                 self.lose(cx);
             }
+            // A coordinator that is cut off cannot know of a group that its successor has created.
+            ErrorCode::GROUP_ID_NOT_FOUND
+                if is_of_group && coordinator.is_some_and(|node| cx.is_replaced_coordinator(node, GROUP)) =>
+            {
+                *coordinator = None;
+                self.member.lose();
+                self.lose(cx);
+            }
             // It has to learn its new epoch first.
             ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::ILLEGAL_GENERATION if is_of_group => {
                 self.member.due = Monotonic::default();

@@ -232,6 +232,12 @@ impl ShareConsumer {
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => {
                 (self.member_epoch, self.is_assigned) = (0, false)
             }
+            // A coordinator that is cut off cannot know of a group that its successor has created.
+            ErrorCode::GROUP_ID_NOT_FOUND
+                if !is_fetch && self.coordinator.is_some_and(|node| cx.is_replaced_coordinator(node, GROUP)) =>
+            {
+                (self.coordinator, self.member_epoch, self.is_assigned) = (None, 0, false);
+            }
             ErrorCode::SHARE_SESSION_NOT_FOUND | ErrorCode::INVALID_SHARE_SESSION_EPOCH => {}
             _ if passes(code, Some(&mut self.coordinator).filter(|_| !is_fetch), cx.history) => self.links.doubt(cx),
             _ => cx.history.violated(format!("{}: {request:?} fails with {code:?}", self.links.name())),
