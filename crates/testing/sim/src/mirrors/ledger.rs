@@ -262,7 +262,8 @@ impl Ledger {
         }
         let known = &self.partitions[partition];
         let at_source: SortedSet<_> = known.records(other(side)).map(|(entry, _)| entry).collect();
-        let from = offset.max(known.sides[other(side)].max_start);
+        // Deleted records can come back in a power failure, even as a hole that no comparison can pass.
+        let from = known.sides.iter().map(|side| side.max_start).fold(offset, i64::max);
         let mut shared = known.records(side).filter(|(entry, _)| at_source.contains(entry)).map(|(_, record)| record);
         match shared.find(|record| record.offset >= from && !self.may_be_compacted(*record)) {
             Some(record) => Err(format!(
