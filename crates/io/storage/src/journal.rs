@@ -36,6 +36,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     bugs,
+    checksum::Crc32c,
     sorted::SortedMap,
     types::{Offset, Uuid},
 };
@@ -424,7 +425,10 @@ fn encode(buffer: &mut Vec<u8>, key: u64, tail: &Tail) -> Result<(), DiskError> 
 }
 
 fn checksum(key: u64, bytes: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&key.to_be_bytes()), bytes)
+    let mut crc = Crc32c::default();
+    crc.update(&key.to_be_bytes());
+    crc.update(bytes);
+    crc.value()
 }
 
 /// An entry that was read.

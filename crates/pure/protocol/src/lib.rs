@@ -11,6 +11,7 @@
 //! peer announces.
 
 pub mod backoff;
+pub mod checksum;
 pub mod hash;
 pub mod internal_topic;
 pub mod otlp;

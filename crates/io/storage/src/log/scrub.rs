@@ -254,7 +254,7 @@ impl Scrub {
         let (mut found, mut position) = (Vec::new(), self.from.position);
         let inside = loop {
             match chain.step()? {
-                Link::Batch(_) => {}
+                Link::Batch(_) => chain.skip_intact(self.from.position.saturating_add(budget))?,
                 Link::Hole(hole) => found.push(hole),
                 Link::End => break None,
                 // Bytes after the last batch. No offsets are missing, but readers must not get them.

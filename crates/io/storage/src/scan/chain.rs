@@ -20,7 +20,7 @@ use std::ops::Range;
 
 use protocol::{
     bugs,
-    records::{BatchHeader, StoredBatch},
+    records::{BatchHeader, StoredBatch, next_batch},
     types::{Offset, OffsetRange},
 };
 
@@ -291,6 +291,38 @@ impl<'a> Chain<'a> {
                 return Ok(Link::Batch(before.found));
             }
         }
+    }
+
+    /// Passes the batches that [`step`](Self::step) would return next, as far as they have been read from the file, end
+    /// at or before `position`, and are plainly intact. Small batches cost a fraction of a step this way.
+    pub(crate) fn skip_intact(&mut self, position: u64) -> Result<(), DiskError> {
+        let (start, bound) = (self.walk.position(), self.bound());
+        if self.held.is_none_or(|held| held.found.end() != start) {
+            return Ok(());
+        }
+        let anchor = self.exact_anchor(start)?.map_or(u64::MAX, |anchor| anchor.position);
+        let end = position.min(bound.position).min(anchor).min(self.verified_to.unwrap_or(u64::MAX));
+        let limit = bound.next.min(self.known.mark);
+        let buffered = self.walk.buffered(start);
+        let mut rest = &buffered[..end.saturating_sub(start).min(buffered.len() as u64) as usize];
+        let (mut from, mut last) = (Cursor { position: start, next: self.next }, None);
+        while let Ok(Some((batch, after))) = next_batch(rest) {
+            let found = Found { position: from.position, header: *batch.header(), is_legacy: false };
+            let is_placed = batch.base_offset == from.next
+                && (from.next..limit).contains(&batch.last_offset())
+                && relative(self.known.base, batch.last_offset()).is_some();
+            if !is_placed || self.has_wrong_epoch(&found) || !batch.crc_is_valid() {
+                break;
+            }
+            last = Some(from);
+            (from, rest) = (Cursor { position: found.end(), next: batch.next_offset() }, after);
+        }
+        if let Some(last) = last {
+            let found = Found::read(last.position, self.walk.buffered(last.position)).expect("it was just parsed");
+            (self.held, self.next) = (Some(Held { found, from: last }), from.next);
+            self.walk.jump(from.position);
+        }
+        Ok(())
     }
 
     fn skip_known_holes(&mut self) {

@@ -11,7 +11,10 @@ use super::{
     chain::{Chain, Cursor, Expected, Hole, Link},
     *,
 };
-use crate::disk::{Disk, FaultDisk, Open};
+use crate::{
+    disk::{Disk, FaultDisk, Open},
+    epochs::{EpochTrust, LeaderEpochs},
+};
 
 const BASE: Offset = Offset(100);
 
@@ -89,6 +92,47 @@ fn any_flipped_bit_costs_the_batch_it_is_in_and_no_other() {
         }
         assert_eq!(batches, left, "bit {bit}, in batch {hit} at byte {inside}");
         assert!(ended, "bit {bit}");
+    }
+}
+
+/// The holes that a chain finds in the first `until` bytes, where it ends, and how many steps that takes.
+fn scrubbed(bytes: &[u8], known: Expected, until: u64, skips: bool) -> (Vec<Hole>, Cursor, usize) {
+    let (file, mut epochs, mut holes) = (file(bytes), LeaderEpochs::default(), Vec::new());
+    epochs.assign(LeaderEpoch(3), BASE);
+    let epochs = EpochCheck::new(&epochs, EpochTrust::starting_at(BASE), &(BASE..known.limit));
+    let (start, anchors) = (Cursor { position: 0, next: BASE }, Anchors::none(Layout::Unknown));
+    let mut chain =
+        Chain::new(&*file, start, bytes.len() as u64, known, anchors).with_epochs(&epochs).verifying_to(until);
+    for steps in 1.. {
+        match chain.step().unwrap() {
+            Link::Batch(_) if skips => chain.skip_intact(u64::MAX).unwrap(),
+            Link::Batch(_) => {}
+            Link::Hole(hole) => holes.push(hole),
+            Link::End | Link::Torn { .. } => return (holes, chain.cursor(), steps),
+        }
+        if chain.is_verified() {
+            return (holes, chain.cursor(), steps);
+        }
+    }
+    unreachable!("a file ends")
+}
+
+#[test]
+fn skipping_intact_batches_finds_the_same_holes_in_fewer_steps() {
+    for gap in [0, 2] {
+        let (bytes, places) = segment(&[(3, 0), (1, 0), (2, 0), (1, 0), (2, gap), (1, 0), (4, 0), (1, 0)]);
+        let known = Expected { gaps: gap > 0, ..whole(&places) };
+        for until in [places[6].0 + 70, bytes.len() as u64] {
+            let run = |bytes: &[u8]| [false, true].map(|skips| scrubbed(bytes, known, until, skips));
+            let [slow, fast] = run(&bytes);
+            assert!(fast.0.is_empty() && fast.2 < slow.2, "{fast:?} {slow:?}");
+            for bit in 0..bytes.len() * 8 {
+                let mut flipped = bytes.clone();
+                flipped[bit / 8] ^= 1 << (bit % 8);
+                let [slow, fast] = run(&flipped);
+                assert_eq!((fast.0, fast.1), (slow.0, slow.1), "bit {bit}");
+            }
+        }
     }
 }
 
