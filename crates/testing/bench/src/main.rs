@@ -32,6 +32,7 @@ mod floor;
 mod groups;
 mod http;
 mod idle;
+mod lagging;
 mod logins;
 mod mirror;
 mod neighbours;
@@ -160,6 +161,7 @@ fn main() -> Result<()> {
             Row::Fleet => fleet::run(&mut launches, &cli.fleet()).inspect_err(|_| keep(&mut directory))?,
             Row::Scale => scale::run(&mut launches, &cli.scale())?,
             Row::Compressed => compressed::run(&mut launches, &cli.load(home))?,
+            Row::Lagging => lagging::run(&mut launches, &cli.load(home))?,
             Row::PerfTest => perf_test::run(&mut launches, &cli.load(home))?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;

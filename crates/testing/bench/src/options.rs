@@ -229,7 +229,9 @@ impl Cli {
             Row::Soak => Some(&["nodes", "seconds", "cycles", "scale", "set"]),
             Row::Scale => Some(&["dimension", "scale", "seconds", "time_limit", "set"]),
             Row::Fleet => Some(&["brokers", "replicas", "seconds", "set"]),
-            Row::Compressed => Some(&["rounds", "volume", "warm", "connections", "in_flight", "partitions", "tls"]),
+            Row::Compressed | Row::Lagging => {
+                Some(&["rounds", "volume", "warm", "connections", "in_flight", "partitions", "tls"])
+            }
             Row::PerfTest => Some(&["rounds", "volume", "partitions"]),
             _ => None,
         };

@@ -10,7 +10,7 @@ use anyhow::Result;
 use crate::system::Launch;
 
 /// A broker only trusts bytes that it has written more recently than this.
-const FRESH: Duration = Duration::from_secs(3);
+pub(crate) const FRESH: Duration = Duration::from_secs(3);
 
 /// Measures all binaries, and prints the results. `volume` is the size of the corrupt segment.
 pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Path) -> Result<()> {

@@ -74,6 +74,9 @@ pub(crate) enum Row {
     Fleet,
     /// Produce with lz4 and zstd, and Milena also with milena.record.validation=full
     Compressed,
+    /// Fetches of 1 MiB that are behind the log's end, with batches of 220 bytes to 500 KB; Milena also with
+    /// milena.read.verification=false
+    Lagging,
     /// Apache Kafka's kafka-producer-perf-test.sh and kafka-consumer-perf-test.sh; needs Java and Maven
     PerfTest,
     /// Produce, requests of 1 MiB
