@@ -339,13 +339,22 @@ impl ReplicaManager {
         let layers = self.metadata_cache.config_layers(image);
         let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
+        let verifies = layers.boolean("milena.read.verification");
         let topic = self.topic_config(image, name);
         let retention = self.update_schedule(id, &topic, now.mono);
         self.topics.set_tiered(id, topic.remote_storage);
         let remote = topic.remote_storage.then(|| Arc::clone(&self.remote));
         remote.iter().for_each(|remote| remote.on_tiered_topic(name));
         let grace_clock = Arc::clone(&self.urgent.grace_clock);
-        Arc::new(PartitionConfig::new(topic, retention, grace_clock, producer_id_expiration_ms, lag_max, remote))
+        Arc::new(PartitionConfig::new(
+            topic,
+            retention,
+            grace_clock,
+            producer_id_expiration_ms,
+            lag_max,
+            verifies,
+            remote,
+        ))
     }
 
     /// The partition's term in `image`, if it has a new leader epoch. A mirror topic's state must not take effect

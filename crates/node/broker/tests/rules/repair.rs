@@ -17,7 +17,7 @@ use crate::{
     batches::{only_header, parse, sequenced, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
-    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+    requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request, set_configs},
 };
 
 const VALUES: [&str; 5] = ["zero", "one", "two", "three", "four"];
@@ -91,6 +91,29 @@ pub(crate) fn consumers_get_every_record_although_each_replica_is_corrupt() {
     cluster.until("the end of the repairs", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
     assert!(are_equal(&cluster, &VALUES));
     assert_eq!((leader(&cluster), cluster.node(0).replicas.repairs.segments.get()), (Some(0), 1));
+}
+
+#[test]
+fn without_read_verification_only_consumers_get_a_corrupt_batch() {
+    let mut cluster = filled();
+    let set = |cluster: &mut Cluster, value| {
+        let response = cluster.ask(0, 1, &set_configs(4, "", &[("milena.read.verification", value)]));
+        assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
+        cluster.pass(100);
+    };
+    let has_corrupt_value = |cluster: &mut Cluster, replica_id| {
+        let request = fetch_request(&[(TOPIC, &[fetch_partition(0, 2)])]);
+        let data = only_fetched(cluster.ask(0, 12, &FetchRequest { replica_id, ..request }));
+        bytes(&data).windows(3).any(|window| window == b"uwo")
+    };
+    set(&mut cluster, "false");
+    for (verification, reader) in [("false", BrokerId(2)), ("true", BrokerId(-1))] {
+        corrupt(&cluster, 0, "two");
+        assert!(has_corrupt_value(&mut cluster, BrokerId(-1)));
+        set(&mut cluster, verification);
+        assert!(!has_corrupt_value(&mut cluster, reader), "{verification}");
+        cluster.until("the repair", |cluster| state(cluster, 0).is_none() && are_equal(cluster, &VALUES));
+    }
 }
 
 #[test]

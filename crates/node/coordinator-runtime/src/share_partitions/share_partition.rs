@@ -343,6 +343,7 @@ impl LeaderSharePartition {
                 min_one_batch: at_least_one,
                 isolation: settings.isolation,
                 only_from_leader: true,
+                verifies: self.partition.config().verifies_consumer_reads,
                 ..ReadRequest::default()
             };
             let read = match self.partition.read(&request) {

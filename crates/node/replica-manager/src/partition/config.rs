@@ -43,6 +43,8 @@ pub struct PartitionConfig {
     pub producer_id_expiration_ms: i64,
     /// How long a follower may lag and stay in sync: `replica.lag.time.max.ms`.
     pub lag_max: Duration,
+    /// `milena.read.verification`.
+    pub verifies_consumer_reads: bool,
     /// The remote store, if the topic is tiered.
     pub remote: Option<Arc<dyn RemoteLog>>,
 }
@@ -56,6 +58,7 @@ impl PartitionConfig {
         grace_clock: Arc<GraceClock>,
         producer_id_expiration_ms: i64,
         lag_max: Duration,
+        verifies_consumer_reads: bool,
         remote: Option<Arc<dyn RemoteLog>>,
     ) -> Self {
         let codec = |compression: &topic::Compression| -> Option<Compression> {
@@ -87,7 +90,16 @@ impl PartitionConfig {
             compressed_record_bytes_max: topic.max_decompressed_bytes.map(|bytes| bytes as usize),
             decompressed_bytes_max: DECOMPRESSED_BYTES_MAX,
         };
-        Self { topic, retention, grace_clock, rules, producer_id_expiration_ms, lag_max, remote }
+        Self {
+            topic,
+            retention,
+            grace_clock,
+            rules,
+            producer_id_expiration_ms,
+            lag_max,
+            verifies_consumer_reads,
+            remote,
+        }
     }
 
     /// Whether a grace period delays a part of the configured retention.

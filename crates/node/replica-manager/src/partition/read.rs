@@ -60,6 +60,8 @@ pub struct ReadRequest {
     pub lock_timeout: Option<LockTimeout>,
     /// What happens at a hole.
     pub hole_policy: HolePolicy,
+    /// Whether the checksums of older batches are verified first.
+    pub verifies: bool,
 }
 
 /// What a reader gets at a hole.
@@ -97,6 +99,7 @@ impl Default for ReadRequest {
             cleaned_offset: Offset::NONE,
             lock_timeout: None,
             hole_policy: HolePolicy::default(),
+            verifies: true,
         }
     }
 }
@@ -698,7 +701,8 @@ impl OpenPartition {
         let found = found.filter(|(found, _)| request.min_one_batch || found.range.len >= found.first_batch_size);
         let Some((mut found, aborted)) = found else { return Ok((empty, None)) };
         found.range = request.trim_partial_batch(found.range, found.first_batch_size);
-        let verification = self.log.scrub_for_read(&found)?;
+        // Holes that are already known are never sent.
+        let verification = self.log.scrub_for_read(&found)?.filter(|scrub| request.verifies || !scrub.is_clean());
         Ok((ReadInfo { range: Some(found.range), aborted, ..empty }, verification))
     }
 

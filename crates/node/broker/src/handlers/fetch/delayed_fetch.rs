@@ -301,6 +301,9 @@ impl FetchOperation {
                             Some(_) => HolePolicy::Error,
                             None => HolePolicy::Wait,
                         },
+                        verifies: self.follower.is_some()
+                            || self.is_repair
+                            || partition.config().verifies_consumer_reads,
                     };
                     let registered =
                         if register_waiter { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
