@@ -114,7 +114,7 @@ pub(super) fn print_stopped(out: &mut Out, plan: &StopPlan, shown: &[String]) ->
 }
 
 pub(super) fn print_recover(out: &mut Out, plan: &RecoverPlan) -> Result<()> {
-    let rows = plan.cuts.iter().map(|Cut { partition, from, end }| {
+    let rows = plan.cuts.iter().map(|Cut { partition, from, end, .. }| {
         vec![partition.to_string(), from.to_string(), end.to_string(), text::count(end.0 - from.0)]
     });
     print_rows(out, &["PARTITION", ">DIVERGED AT", ">END", ">TO DELETE"], rows)?;

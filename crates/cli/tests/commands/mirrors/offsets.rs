@@ -133,6 +133,34 @@ fn a_share_group_that_was_deleted_during_a_restart_is_listed() {
 }
 
 #[test]
+fn a_failback_replaces_a_corrupt_end_that_it_cannot_compare() {
+    let (mut east, west) = (east(""), west(""));
+    fill(&east, "orders", 2);
+    east.produce("orders", "shared\n");
+    create_mirror(&west, "dr", &east, "--topics orders --groups ''");
+    create_mirror(&east, "back", &west, "--groups ''");
+    await_records(&west, "orders", "0\n1\nshared\n");
+    west.ok("mirror stop dr --force --yes");
+    west.produce("orders", "new\n");
+    east.produce("orders", "stranded\n");
+    commit(&east, "reader", "orders", 4);
+    east.stop(1);
+    let segment = east.path(1, "data/orders-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at = bytes.windows(6).position(|window| window == b"shared").unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+    east.start(1);
+    east.wait_for_brokers(1);
+
+    east.ok("mirror start back --topics orders --yes");
+    let recovered = json(&east, "mirror recover back --truncate --yes");
+    assert_eq!(recovered["truncated_partitions"][0]["diverged_at"], 2);
+    await_records(&east, "orders", "0\n1\nshared\nnew\n");
+    assert!((0..=2).contains(&committed(&east, "reader", "orders")));
+}
+
+#[test]
 fn jobs_that_commit_all_the_time_are_no_failure_and_their_offsets_advance() {
     let (east, west) = (east(""), west(""));
     fill(&east, "in", 9);

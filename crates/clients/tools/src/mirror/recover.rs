@@ -38,6 +38,8 @@ pub struct Cut {
     pub from: Offset,
     /// The high watermark.
     pub end: Offset,
+    /// The log start offset, if some records are corrupt.
+    pub(super) start_with_holes: Option<Offset>,
 }
 
 /// Why truncation is not enough for a topic.
@@ -268,8 +270,14 @@ fn is_outdated(partition: &MirrorPartition) -> bool {
 
 fn cuts_of(topic: &MirrorTopic) -> impl Iterator<Item = Cut> {
     topic.partitions.iter().filter_map(|partition| {
-        let (from, end) = (partition.diverged_at()?, partition.status.as_ref()?.destination_offset);
-        Some(Cut { partition: TopicPartition::new(&*topic.name, partition.index), from, end: end.max(from) })
+        let (from, status) = (partition.diverged_at()?, partition.status.as_ref()?);
+        let offsets = status.stable_offsets.as_ref().filter(|_| status.has_holes == Some(true));
+        Some(Cut {
+            partition: TopicPartition::new(&*topic.name, partition.index),
+            from,
+            end: status.destination_offset.max(from),
+            start_with_holes: offsets.map(|offsets| offsets.start),
+        })
     })
 }
 
@@ -314,7 +322,7 @@ impl Plan for &mut RecoverPlan {
 
 impl ToJson for RecoverPlan {
     fn to_json(&self) -> Json {
-        let cuts = self.cuts.iter().map(|Cut { partition, from, end }| {
+        let cuts = self.cuts.iter().map(|Cut { partition, from, end, .. }| {
             json!({ "topic": partition.topic, "partition": partition.partition, "diverged_at": from.0, "end_offset": end.0 })
         });
         let recopies = self.recopies.iter().map(|it| {

@@ -26,11 +26,37 @@ pub struct LoweredGroup {
 
 /// The first offset whose fate the cut changes. It reopens the transactions that were aborted after it, and the source
 /// may have committed them.
-async fn first_undecided(admin: &Admin, Cut { partition, from, .. }: &Cut) -> Result<Offset, Error> {
+///
+/// Corrupt records cannot be read, nor can the transactions that may have ended in them. The result is then an earlier
+/// offset, so that groups repeat records instead of skipping any.
+async fn first_undecided(admin: &Admin, cut: &Cut) -> Result<Offset, Error> {
+    let (mut offset, mut step) = (cut.from, 1);
+    loop {
+        let starts = aborted_starts(admin, &cut.partition, offset).await?;
+        match (starts, cut.start_with_holes) {
+            // While a repair is in progress, a hole has no error either.
+            (Ok(None) | Err(ErrorCode::KAFKA_STORAGE_ERROR), Some(start)) if offset > start => {
+                (offset, step) = (offset.plus(-step).max(start), step.saturating_mul(2));
+            }
+            (Err(ErrorCode::KAFKA_STORAGE_ERROR), Some(_)) => return Ok(offset),
+            (Ok(starts), _) => return Ok(starts.into_iter().flatten().fold(offset, Offset::min)),
+            // The cut is below the log start, so no transaction is left.
+            (Err(ErrorCode::OFFSET_OUT_OF_RANGE), _) => return Ok(offset),
+            (Err(code), _) => return Err(Error::request(format!("cannot read {}", cut.partition), code)),
+        }
+    }
+}
+
+/// Where the aborted transactions begin that overlap with the batch at `offset`; `None` if no batch can be read there.
+async fn aborted_starts(
+    admin: &Admin,
+    partition: &TopicPartition,
+    offset: Offset,
+) -> Result<Result<Option<Vec<Offset>>, ErrorCode>, Error> {
     let (cluster, name) = (admin.cluster(), &*partition.topic);
     let wanted = FetchPartition {
         partition: partition.partition,
-        fetch_offset: *from,
+        fetch_offset: offset,
         partition_max_bytes: 1,
         ..Default::default()
     };
@@ -40,14 +66,13 @@ async fn first_undecided(admin: &Admin, Cut { partition, from, .. }: &Cut) -> Re
     let answer = cluster.call(Node::Broker(cluster.leader(partition).await?), &request).await?;
     let response = answer.read::<FetchRequest<'_>>().map_err(ClusterError::from)?;
     let data = response.responses.first().and_then(|topic| topic.partitions.first());
-    match data.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |data| data.error_code) {
-        // The cut is below the log start, so no transaction is left.
-        ErrorCode::NONE | ErrorCode::OFFSET_OUT_OF_RANGE => {
-            let aborted = data.iter().flat_map(|data| data.aborted_transactions.iter().flatten());
-            Ok(aborted.map(|transaction| transaction.first_offset).fold(*from, Offset::min))
+    Ok(match data {
+        Some(data) if data.error_code.is_none() => {
+            let starts = data.aborted_transactions.iter().flatten().map(|transaction| transaction.first_offset);
+            Ok(data.records.as_ref().filter(|records| !records.is_empty()).map(|_| starts.collect()))
         }
-        code => Err(Error::request(format!("cannot read {partition}"), code)),
-    }
+        data => Err(data.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |data| data.error_code)),
+    })
 }
 
 /// A commit that is still in progress would otherwise take effect after the truncation, and skip records.

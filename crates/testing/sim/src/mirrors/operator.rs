@@ -59,8 +59,13 @@ enum Step {
     VerifyRecords,
     /// Checks that the group resumes where it had stopped.
     VerifyOffset(usize),
-    /// Finds the aborted transactions that a cut reopens. The source may have committed them.
-    FindReopened(usize, Offset),
+    /// Finds the aborted transactions that a cut reopens. The source may have committed them. If a hole keeps it
+    /// from reading at `offset`, it steps back as far as `earliest`.
+    FindReopened {
+        partition: usize,
+        offset: Offset,
+        earliest: Option<Offset>,
+    },
     /// Reads the group's offset, to see whether it is above a cut.
     CompareOffset(usize, Offset),
     LowerOffset(usize, Offset),
@@ -222,7 +227,9 @@ impl Operator {
             if let Some(offset) = offset.filter(|_| is_current) {
                 let leader_epoch = LeaderEpoch(topic.partitions[&(partition as i32)].leader_epoch.0 + 1);
                 next.truncate(partition as i32, Truncation { offset, leader_epoch });
-                steps.push(Step::FindReopened(partition, offset));
+                let with_holes = status.partitions[partition].as_ref().filter(|it| it.has_holes == Some(true));
+                let earliest = with_holes.and_then(|it| Some(it.stable_offsets.as_ref()?.start));
+                steps.push(Step::FindReopened { partition, offset, earliest });
             }
         }
         if steps.is_empty() {
@@ -275,8 +282,8 @@ impl Operator {
                 regions.count(side, if is_switchover { "switchovers completed" } else { "migrations completed" });
                 None
             }
-            Step::FindReopened(partition, cut) => {
-                let request = fetch_committed(TOPIC, partition, LeaderEpoch::NONE, cut.0);
+            Step::FindReopened { partition, offset, .. } => {
+                let request = fetch_committed(TOPIC, partition, LeaderEpoch::NONE, offset.0);
                 Some(Action::send(side, Target::Leader(TOPIC, partition), &request, FETCH))
             }
             Step::CompareOffset(..) if regions.is_consuming => wait,
@@ -353,12 +360,17 @@ impl Operator {
                 }
                 offset.is_some()
             }
-            Step::FindReopened(partition, cut) => {
+            Step::FindReopened { partition, offset, earliest } => {
                 let response = answer::<FetchRequest<'_>>(frame, FETCH)?;
                 let data = &response.responses[0].partitions[0];
                 if matches!(data.error_code, ErrorCode::NONE | ErrorCode::OFFSET_OUT_OF_RANGE) {
                     let starts = data.aborted_transactions.iter().flatten().map(|it| it.first_offset);
-                    self.steps[0] = Step::CompareOffset(partition, starts.fold(cut, Offset::min));
+                    self.steps[0] = Step::CompareOffset(partition, starts.fold(offset, Offset::min));
+                } else if let Some(earliest) = earliest.filter(|_| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR) {
+                    self.steps[0] = match offset > earliest {
+                        true => Step::FindReopened { partition, offset: offset.plus(-1), earliest: Some(earliest) },
+                        false => Step::CompareOffset(partition, offset),
+                    };
                 }
                 false
             }
