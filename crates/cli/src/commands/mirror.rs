@@ -293,6 +293,9 @@ pub(crate) async fn run(context: &mut Context, command: &Mirror) -> Result<()> {
             if plan.is_empty() {
                 return out.print(&plan, |out, _| Ok(out.line("Already stopped.")?));
             }
+            if consent.is_dry_run() {
+                plan.check_before_fencing()?;
+            }
             if !consent.is_given(out, &plan, plans::print_stop, "Stop mirroring?")? {
                 return Ok(());
             }

@@ -186,3 +186,16 @@ fn a_failback_names_the_topics_that_never_reached_the_other_cluster() {
     east.ok("mirror stop back --topics late --yes");
     assert!(is_writable(&east, "late") && !is_writable(&east, "orders"));
 }
+
+#[test]
+fn a_dry_run_fails_while_fencing_the_source_would_leave_both_clusters_waiting() {
+    let (mut east, west) = (east(""), west(""));
+    fill(&east, "orders", 1);
+    create_mirror(&west, "dr", &east, "--topics orders");
+    await_records(&west, "orders", "0\n");
+    east.kill(1);
+    west.ok("mirror stop dr --force --yes");
+    west.ok("mirror start dr --yes");
+    assert!(rejection(&west, "mirror stop dr --dry-run").contains("orders: the log is still being aligned"));
+    west.ok("mirror stop dr --force --dry-run");
+}

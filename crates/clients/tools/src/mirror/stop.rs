@@ -14,7 +14,7 @@ use protocol::{
 };
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
-use tools_common::{Change, Error, Plan, Progress, ToJson, Value, cancellable};
+use tools_common::{Change, Error, Plan, Progress, ToJson, Value, cancellable, human};
 
 use super::{
     Mirror, MirrorGuard, MirrorPartition, MirrorTopic, PartitionState, Waiting,
@@ -51,6 +51,8 @@ pub struct StopPlan {
     released: Option<Released>,
     /// `None` for the whole mirror.
     patterns: Option<Patterns>,
+    /// The topics in `LOG_ALIGNMENT` that the source has.
+    aligning: Vec<String>,
     timeout: Duration,
     is_applied: bool,
 }
@@ -66,9 +68,9 @@ impl StopPlan {
         let mirror = describe_one(admin, name).await?;
         let selected = mirror.select(patterns)?;
         // Otherwise the mirror would then replace this cluster's ACLs with those of its own standby.
-        let aligning = selected.iter().filter(|topic| topic.mirror.state == TopicState::LogAlignment).count();
-        let undoes_start =
-            aligning > 0 && aligning == mirror.topics.iter().filter(|it| it.mirror.is_read_only()).count();
+        let aligning = selected.iter().filter(|topic| topic.mirror.state == TopicState::LogAlignment);
+        let read_only = mirror.topics.iter().filter(|it| it.mirror.is_read_only()).count();
+        let undoes_start = read_only > 0 && aligning.clone().count() == read_only;
         let before = &mirror.config.topics_released;
         let mut plan = Self {
             mirror: name.to_owned(),
@@ -80,6 +82,7 @@ impl StopPlan {
             ends_mirror: (patterns.is_none() || undoes_start) && mirror.config.phase != Phase::Stopped,
             released: patterns.map(|patterns| before.with(patterns)).filter(|released| released != before),
             patterns: patterns.cloned(),
+            aligning: aligning.filter(|topic| topic.is_copying()).map(|topic| topic.name.clone()).collect(),
             timeout,
             is_applied: false,
         };
@@ -106,6 +109,18 @@ impl StopPlan {
             true => Err(self.not_caught_up(self.lasting_obstacles(mirror, &stop.obstacles(&seen)))),
             false => Ok(()),
         }
+    }
+
+    /// Fails if the source must not be fenced yet. Two clusters that both align a topic wait for each other.
+    pub fn check_before_fencing(&self) -> Result<(), Error> {
+        if self.is_forced || self.aligning.is_empty() {
+            return Ok(());
+        }
+        Err(self.not_caught_up(vec![format!(
+            "{}: {}",
+            human::abridged(&self.aligning),
+            explain(&StopBlocker::Unsettled)
+        )]))
     }
 
     fn observe<'a>(&self, mirror: &'a Mirror, requested: Monotonic, received: Monotonic) -> Observation<'a> {

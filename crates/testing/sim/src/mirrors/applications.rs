@@ -155,7 +155,12 @@ impl Applications {
         let moved = if is_whole { vec![0, 1] } else { vec![index] };
         let has_copies = |index: &usize| {
             let topics = [APPLICATIONS[*index].input, APPLICATIONS[*index].output];
-            topics.iter().all(|topic| member(regions, to, topic).is_some_and(|it| it.state != TopicState::LogAlignment))
+            // `mirror stop --dry-run` fails for these.
+            let is_aligning = |topic| {
+                member(regions, to, topic).is_some_and(|it| it.state == TopicState::LogAlignment && !it.is_orphan)
+            };
+            topics.iter().all(|topic| member(regions, to, topic).is_some())
+                && !APPLICATIONS[*index].topics().any(is_aligning)
         };
         if !moved.iter().all(has_copies) {
             return;
