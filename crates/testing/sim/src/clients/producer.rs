@@ -408,10 +408,14 @@ impl Target {
         if let Some((id, epoch)) = self.id {
             builder = builder.producer(id, epoch, batch.sequence);
         }
+        let lane = &cx.history.lanes[self.lane];
+        let may_duplicate = cx.history.topics[lane.topic].partitions[lane.partition].may_have_duplicates;
         for i in 0..batch.count {
             let id = value_id(self.lane, batch.first + i);
-            // Every key is unique, so compaction removes nothing.
-            builder.append(cx.now.wall, Some(&id.to_be_bytes()), Some(&value_bytes(id)), &[]);
+            // Every key is unique, even that of a duplicate, so compaction removes nothing.
+            let mut key = id.to_be_bytes().to_vec();
+            key.extend(may_duplicate.then(|| cx.now.mono.0.to_be_bytes()).into_iter().flatten());
+            builder.append(cx.now.wall, Some(&key), Some(&value_bytes(id)), &[]);
         }
         builder.build()
     }
