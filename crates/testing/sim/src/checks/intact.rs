@@ -164,6 +164,10 @@ impl World {
             copies.uploaded = copies.uploaded.max(partition.first_uncopied_offset().0);
         }
         let replica = &mut copies.hosts[host];
+        // An old disk has the log start of the history before a truncation, until it has followed that.
+        if self.hosts[host].disk_changed_ns.is_some() && start.0 <= committed.truncated_trim {
+            return self.note_holes(host, log, partition);
+        }
         let mut skipped = replica.checked_start..start.0.min(committed.end());
         if let Some(offset) = skipped.find(|offset| !committed.may_be_skipped(*offset)) {
             return Err(format!("the log starts at {start}, although offset {offset} was not deleted"));

@@ -64,6 +64,8 @@ pub(crate) struct CommittedLog {
     /// acknowledged one.
     pub(crate) trim_requested: i64,
     pub(crate) trim_acknowledged: i64,
+    /// The highest log start that a truncation has taken back.
+    pub(crate) truncated_trim: i64,
     /// The offsets that the operator has asked to discard.
     pub(crate) discarded: Vec<Range<i64>>,
     /// Whether a replica was deleted or restored while it may have been the only one that knew of a trim.
@@ -255,7 +257,10 @@ impl CommittedLog {
                 (record.is_aborted, record.committed_at, record.was_reopened) = (false, None, true);
             }
         }
-        self.trim_requested = self.trim_requested.min(offset);
+        if offset < self.trim_requested {
+            self.truncated_trim = self.truncated_trim.max(self.trim_requested);
+            self.trim_requested = offset;
+        }
         self.truncated_to = Some(self.truncated_to.map_or(offset, |earlier| earlier.min(offset)));
     }
 
