@@ -219,7 +219,11 @@ impl Partition {
         let (retention_ms, retention_bytes) = (policy.ms.unwrap_or(-1), policy.bytes.unwrap_or(-1));
         // Local retention deletes no records, so it also applies to mirror topics.
         let total = self.scheduled_policy(&config, now);
-        let (ms, bytes) = config.topic.local_retention_within(total.ms.unwrap_or(-1), total.bytes.unwrap_or(-1));
+        let (ms, bytes) = match inner.may_need_truncation() {
+            // Only local segments can be truncated. The log does not grow in the meantime.
+            true => (-1, -1),
+            false => config.topic.local_retention_within(total.ms.unwrap_or(-1), total.bytes.unwrap_or(-1)),
+        };
         let log = *inner.log.config();
         inner.log.set_config(LogConfig {
             retention_ms,

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use metadata::mirror::{TopicMirror, TopicState, Truncation};
+use metadata::mirror::{FindingKind, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId},
@@ -115,6 +115,14 @@ impl OpenPartition {
     /// Whether an operator has allowed this follower to delete its records from `to` on.
     pub(super) fn may_truncate_committed(&self, to: Offset) -> bool {
         self.truncation().is_some_and(|it| (it.offset..self.log.end()).contains(&to) && self.is_covered_by(it))
+    }
+
+    /// Whether this replica has yet to follow a truncation, or a comparison may still lead to one.
+    pub(super) fn may_need_truncation(&self) -> bool {
+        let Some(mirror) = self.read_only_mirror().filter(|mirror| !mirror.is_orphan) else { return false };
+        mirror.state == TopicState::LogAlignment
+            || mirror.findings.get(FindingKind::Diverged, self.log.partition().partition).is_some()
+            || self.truncation().is_some_and(|truncation| self.may_truncate_committed(truncation.offset))
     }
 
     /// Whether this leader has yet to truncate its log.

@@ -84,10 +84,14 @@ impl Status {
 
 impl Host {
     pub(super) fn led(&self, partition: usize) -> Option<Arc<Partition>> {
+        self.replica(partition).filter(|replica| replica.check_leader(LeaderEpoch::NONE).is_ok())
+    }
+
+    pub(super) fn replica(&self, partition: usize) -> Option<Arc<Partition>> {
         let node = self.node.as_ref().filter(|node| node.is_up())?;
         let topic = node.replicas.topics.by_name(TOPIC)?;
         let replica = topic.partition(partition as i32)?;
-        (replica.is_open() && replica.check_leader(LeaderEpoch::NONE).is_ok()).then(|| Arc::clone(replica))
+        replica.is_open().then(|| Arc::clone(replica))
     }
 }
 

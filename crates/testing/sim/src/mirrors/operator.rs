@@ -218,10 +218,13 @@ impl Operator {
         let (mut next, mut steps) = (current.next(current.state), Vec::new());
         for partition in 0..PARTITIONS {
             let is_current = status.partitions[partition].as_ref().is_some_and(|it| it.revision == current.revision);
-            // Otherwise, the command would delete the topic and copy it again.
+            // Otherwise, the command would delete the topic and copy it again, at the latest after a failover.
             let is_local = |offset: &Offset| {
-                let mut leaders = cluster.world.hosts.iter().filter_map(|host| host.led(partition)).peekable();
-                leaders.peek().is_some() && leaders.all(|leader| leader.earliest_local_offset().0 < *offset)
+                let hosts = || cluster.world.hosts.iter();
+                let mut replicas = hosts().filter_map(|host| host.replica(partition));
+                hosts().all(|host| host.node.as_ref().is_some_and(|node| node.is_up()))
+                    && hosts().any(|host| host.led(partition).is_some())
+                    && replicas.all(|replica| replica.earliest_local_offset().0 < *offset)
             };
             let offset = status.diverged_at(partition).filter(|it| !regions.scenario.is_tiered || is_local(it));
             if let Some(offset) = offset.filter(|_| is_current) {
