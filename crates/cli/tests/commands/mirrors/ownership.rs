@@ -155,17 +155,18 @@ fn opposite_mirrors_that_share_a_principal_report_it_instead_of_undoing_each_oth
 }
 
 #[test]
-fn a_wildcard_denial_keeps_protecting_the_destinations_own_topics() {
+fn denials_keep_protecting_the_destinations_own_topics() {
     let secured = format!("{AUTHORIZER}{SUPER_USER}");
     let (east, west) = (east(&secured), west(&secured));
     fill(&east, "a", 1);
     fill(&west, "own", 1);
     west.ok("acl add User:banned read topic '*' --deny");
+    west.ok("acl add User:named read topic own --deny");
     create_mirror(&east, "backup", &west, "--topics own");
     await_records(&east, "own", "0\n");
-    create_mirror(&west, "dr", &east, "--topics a --acls 'User:.*'");
+    create_mirror(&west, "dr", &east, "--topics a,own --acls 'User:.*'");
     assert!(await_omission(&west, "dr", "differs", "User:banned").contains("own topics"));
-    assert!(has_acl(&west, "User:banned"));
+    assert!(has_acl(&west, "User:banned") && has_acl(&west, "User:named"));
 }
 
 #[test]

@@ -109,7 +109,7 @@ impl Reach<'_> {
             let name = acl.resource_name.to_text();
             return match self.members.get(&*name).map(|member| member.state) {
                 Some(TopicState::Mirroring | TopicState::Paused) => Claim::Full,
-                None if !self.mirror.owns(&name) => Claim::None,
+                None if !self.mirror.owns(&name) || self.own.contains(&*name) => Claim::None,
                 _ => shared,
             };
         };
@@ -324,8 +324,8 @@ mod tests {
             ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
         let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields, rivals: Vec::new() };
         let (members, others) = (&members.into(), &["shop.b.2".into()].into());
-        let reach =
-            Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, own: &SortedSet::new(), opposite };
+        let own = &["shop.own".into()].into_iter().filter(|own: &Arc<str>| **own == *name).collect();
+        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, own, opposite };
         let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
         [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
     }
@@ -341,6 +341,7 @@ mod tests {
             (Topic, "own", [NONE, NONE]),
             (Topic, "own.", [NONE, NONE]),
             (Topic, "shop.later", [ALL, DENIAL]),
+            (Topic, "shop.own", [NONE, NONE]),
             (Topic, "shop.a.", [ALL, ALL]),
             (Topic, "shop.b.", [ALL, DENIAL]),
             (Topic, "shop.c.", [NONE, NONE]),
