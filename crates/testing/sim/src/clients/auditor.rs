@@ -155,8 +155,12 @@ impl Client for Auditor {
             if let Err(what) = self.take(at, &body, cx) {
                 cx.history.fail(Check::Transactions, format!("{}: partition {at}: {what}", self.links.name()));
             }
-            self.next = (at + 1) % self.places.len();
-            self.links.pause(cx, cx.consumer_pace_us(self.pace_us, self.places[at].position > before));
+            let has_advanced = self.places[at].position > before;
+            // In the end, it must not linger at idle partitions while this one has a backlog.
+            if !(cx.is_ending && has_advanced) {
+                self.next = (at + 1) % self.places.len();
+            }
+            self.links.pause(cx, cx.consumer_pace_us(self.pace_us, has_advanced));
         }
         self.go_on(cx);
     }
