@@ -20,10 +20,7 @@
 
 use std::path::Path;
 
-use protocol::{
-    checksum::crc32c,
-    types::{Offset, Uuid},
-};
+use protocol::types::{Offset, Uuid};
 
 use crate::{
     index::{
@@ -115,7 +112,7 @@ pub(crate) fn next_part(
     bytes.extend([layout as u8, is_resumable.into()]);
     bytes.extend(new.offset_bytes());
     bytes.extend(new.time_bytes());
-    let crc = crc32c(&bytes[4..]);
+    let crc = crc32c::crc32c(&bytes[4..]);
     bytes[..4].copy_from_slice(&crc.to_be_bytes());
     let size = position + bytes.len() as u64;
     let written = Written { base, offsets: index.offsets.len(), times: index.times.len(), bytes: size };
@@ -140,7 +137,7 @@ fn parse_part<'a>(bytes: &'a [u8], lineage: Uuid, base: Offset, saved: &mut Save
     let times_at = HEADER_SIZE.checked_add(offsets.checked_mul(OFFSET_ENTRY_SIZE)?)?;
     let end = times_at.checked_add(times.checked_mul(TIME_ENTRY_SIZE)?)?;
     let part = bytes.get(..end)?;
-    let is_next = part[..4] == crc32c(&part[4..]).to_be_bytes()
+    let is_next = part[..4] == crc32c::crc32c(&part[4..]).to_be_bytes()
         && part[4..20] == lineage.0
         && part[20..28] == base.0.to_be_bytes()
         && (offsets_before, times_before) == (index.offsets.len(), index.times.len());

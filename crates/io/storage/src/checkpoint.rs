@@ -16,7 +16,6 @@
 use std::{fmt, fmt::Write as _};
 
 use protocol::{
-    checksum::crc32c,
     sorted::SortedMap,
     types::{Offset, TopicPartition},
 };
@@ -121,7 +120,7 @@ pub fn format_offsets(offsets: &SortedMap<TopicPartition, Offset>) -> Vec<u8> {
 
 /// Our own copy of a checkpoint: the same text, followed by its checksum.
 pub(crate) fn seal_copy(bytes: &[u8]) -> Vec<u8> {
-    [bytes, format!("# {:08x}\n", crc32c(bytes)).as_bytes()].concat()
+    [bytes, format!("# {:08x}\n", crc32c::crc32c(bytes)).as_bytes()].concat()
 }
 
 /// Parses our own copy of a checkpoint; `None` if the checksum does not match.

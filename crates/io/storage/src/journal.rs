@@ -36,7 +36,6 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     bugs,
-    checksum::Crc32c,
     sorted::SortedMap,
     types::{Offset, Uuid},
 };
@@ -425,10 +424,7 @@ fn encode(buffer: &mut Vec<u8>, key: u64, tail: &Tail) -> Result<(), DiskError> 
 }
 
 fn checksum(key: u64, bytes: &[u8]) -> u32 {
-    let mut crc = Crc32c::default();
-    crc.update(&key.to_be_bytes());
-    crc.update(bytes);
-    crc.value()
+    crc32c::crc32c_append(crc32c::crc32c(&key.to_be_bytes()), bytes)
 }
 
 /// An entry that was read.

@@ -12,7 +12,6 @@ use std::{ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
 use protocol::{
-    checksum::crc32c,
     sorted::SortedMap,
     types::{LeaderEpoch, Offset, OffsetRange, Timestamp},
 };
@@ -141,7 +140,7 @@ impl RemoteSegment {
     /// The checksum of an index file, as the remote log metadata stores it.
     #[must_use]
     pub fn checksum(bytes: &[u8]) -> u32 {
-        crc32c(bytes)
+        crc32c::crc32c(bytes)
     }
 
     /// The transactions whose abort marker is in this segment; `None` if its transaction index is missing or corrupt.

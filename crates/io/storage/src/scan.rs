@@ -11,7 +11,6 @@
 use std::{fmt, io::IoSlice, ops::Range};
 
 use protocol::{
-    checksum::{Crc32c, crc32c},
     records::{
         BatchError, BatchHeader, HEADER_SIZE, StoredBatch,
         batch::{ATTRIBUTES_AT, LENGTH_END, MAGIC_AT},
@@ -281,29 +280,19 @@ impl<'a> Walk<'a> {
 
     /// Whether the CRC of `found` matches.
     pub(crate) fn crc_is_valid(&mut self, found: &Found) -> Result<bool, DiskError> {
-        let covered = found.position + if found.is_legacy { MAGIC_AT } else { ATTRIBUTES_AT } as u64..found.end();
-        let crc = if found.is_legacy {
-            let mut crc = Crc32::default();
-            self.for_each_part(covered, |part| crc.update(part))?;
-            crc.value()
-        } else if let Some(bytes) = self.buffered(covered.start).get(..(covered.end - covered.start) as usize) {
-            crc32c(bytes)
-        } else {
-            let mut crc = Crc32c::default();
-            self.for_each_part(covered, |part| crc.update(part))?;
-            crc.value()
-        };
-        Ok(crc == found.header.crc)
-    }
-
-    fn for_each_part(&mut self, mut range: Range<u64>, mut each: impl FnMut(&[u8])) -> Result<(), DiskError> {
-        while !range.is_empty() {
-            let bytes = self.bytes(range.start, 1)?;
-            let len = bytes.len().min((range.end - range.start) as usize);
-            each(&bytes[..len]);
-            range.start += len as u64;
+        let (mut crc, mut old_crc) = (0, Crc32::default());
+        let mut at = found.position + if found.is_legacy { MAGIC_AT } else { ATTRIBUTES_AT } as u64;
+        while at < found.end() {
+            let bytes = self.bytes(at, 1)?;
+            let len = bytes.len().min((found.end() - at) as usize);
+            if found.is_legacy {
+                old_crc.update(&bytes[..len]);
+            } else {
+                crc = crc32c::crc32c_append(crc, &bytes[..len]);
+            }
+            at += len as u64;
         }
-        Ok(())
+        Ok(found.header.crc == if found.is_legacy { old_crc.value() } else { crc })
     }
 
     /// The bytes from `from` on that have already been read.

@@ -41,7 +41,6 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{
-    checksum::crc32c,
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, OffsetRange, Timestamp, TopicPartition, Uuid},
 };
@@ -236,7 +235,7 @@ impl Listed {
         if let Some(stale) = &self.stale {
             _ = write!(text, "\nstale {} {}", stale.start, stale.end);
         }
-        let checksum = crc32c(text.as_bytes());
+        let checksum = crc32c::crc32c(text.as_bytes());
         _ = writeln!(text, "\nend {checksum:08x}");
         text.into_bytes()
     }
@@ -244,7 +243,7 @@ impl Listed {
     /// The list and its generation; `None` if the file is corrupt.
     fn parse(bytes: &[u8]) -> Option<(Uuid, Self)> {
         let (text, checksum) = std::str::from_utf8(bytes).ok()?.rsplit_once("\nend ")?;
-        if checksum != format!("{:08x}\n", crc32c(text.as_bytes())) {
+        if checksum != format!("{:08x}\n", crc32c::crc32c(text.as_bytes())) {
             return None;
         }
         let (mut generation, mut listed) = (None, Self::default());

@@ -11,7 +11,6 @@
 //! peer announces.
 
 pub mod backoff;
-pub mod checksum;
 pub mod hash;
 pub mod internal_topic;
 pub mod otlp;

@@ -17,10 +17,7 @@
 //!
 //! Source: Kafka `FileQuorumStateStore`, `ElectionState`.
 
-use protocol::{
-    checksum::crc32c,
-    types::{BrokerId, LeaderEpoch, Uuid},
-};
+use protocol::types::{BrokerId, LeaderEpoch, Uuid};
 use serde_json::Value;
 
 use crate::voters::{ReplicaKey, VoterSet};
@@ -48,7 +45,7 @@ impl ElectionState {
     /// Anything that Kafka would not write. The replica has then forgotten its vote.
     pub fn parse(text: &str) -> Result<Self, QuorumStateError> {
         let line = first_line(text);
-        if stored_checksum(text).is_some_and(|stored| stored != crc32c(line.as_bytes())) {
+        if stored_checksum(text).is_some_and(|stored| stored != crc32c::crc32c(line.as_bytes())) {
             return Err(QuorumStateError::Checksum);
         }
         let value: Value = serde_json::from_str(line).map_err(|e| QuorumStateError::Json { column: e.column() })?;
@@ -112,7 +109,7 @@ impl ElectionState {
 /// The content of `quorum-state` for the result of [`ElectionState::to_text`].
 #[must_use]
 pub fn with_checksum(line: &str) -> String {
-    format!("{line}\n{CHECKSUM_PREFIX}{:08x}", crc32c(line.as_bytes()))
+    format!("{line}\n{CHECKSUM_PREFIX}{:08x}", crc32c::crc32c(line.as_bytes()))
 }
 
 fn stored_checksum(text: &str) -> Option<u32> {

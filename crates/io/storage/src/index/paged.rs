@@ -15,10 +15,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use protocol::{
-    checksum::crc32c,
-    types::{Offset, Timestamp},
-};
+use protocol::types::{Offset, Timestamp};
 
 use super::{
     Entry, OffsetEntry, SegmentIndex, TimeEntry, encode,
@@ -318,7 +315,7 @@ impl<E: Entry> Pages<E> {
 
     fn push(&mut self, page: &[E], bytes: &[u8]) {
         push_sparingly(&mut self.firsts, page[0]);
-        push_sparingly(&mut self.checksums, crc32c(bytes));
+        push_sparingly(&mut self.checksums, crc32c::crc32c(bytes));
         self.lease.pages.store(self.firsts.len(), Ordering::Relaxed);
         (self.len, self.last) = (self.len + page.len(), page.last().copied());
     }
@@ -387,7 +384,7 @@ impl<E: Entry> Pages<E> {
             }
         };
         bytes.truncate(read.as_ref().map_or(0, |len| *len));
-        let verified = |number| bytes.get(place(number)).filter(|page| crc32c(page) == self.checksums[number]);
+        let verified = |number| bytes.get(place(number)).filter(|page| crc32c::crc32c(page) == self.checksums[number]);
         let pages: Vec<_> = run.map(|number| verified(number).map(Arc::from)).collect();
         match read {
             Err(error) if error.is_shortage() => _ = source.shortage.set(error),

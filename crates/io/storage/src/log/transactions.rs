@@ -9,10 +9,7 @@
 use std::{ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
-use protocol::{
-    checksum::crc32c,
-    types::{Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp},
-};
+use protocol::types::{Offset, OffsetRange, ProducerEpoch, ProducerId, Timestamp};
 
 use super::{DiskError, Log, LogRead, ReadError, transaction_scan::INLINE_BYTES_MAX};
 use crate::{
@@ -242,7 +239,7 @@ impl Log {
         let aborted = self.read_txn_index(at)?;
         if let Some(checksums) = self.segments[at].checksums() {
             // If there were no aborts, the file does not matter.
-            let is_intact = |list: &Vec<_>| crc32c(&txn_index::to_bytes(list)) == checksums.indexes[2];
+            let is_intact = |list: &Vec<_>| crc32c::crc32c(&txn_index::to_bytes(list)) == checksums.indexes[2];
             return Ok(aborted.into_iter().chain([Vec::new()]).find(is_intact));
         }
         if aborted.as_ref().is_some_and(Vec::is_empty) {

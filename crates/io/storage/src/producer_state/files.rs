@@ -22,10 +22,7 @@
 //!
 //! Source: Kafka `ProducerStateManager.readSnapshot`, `ProducerSnapshot.json`.
 
-use protocol::{
-    checksum::crc32c,
-    types::{Offset, ProducerEpoch, ProducerId, Timestamp, Uuid},
-};
+use protocol::types::{Offset, ProducerEpoch, ProducerId, Timestamp, Uuid};
 
 use super::{BATCHES_MAX, BatchMeta, Producer, ProducerStates};
 
@@ -119,7 +116,7 @@ pub fn read_snapshot(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, ProducerFileErr
         return Err(ProducerFileError::Version);
     }
     let crc = u32::from_be_bytes(fields.take()?);
-    if crc != crc32c(fields.0) {
+    if crc != crc32c::crc32c(fields.0) {
         return Err(ProducerFileError::Crc);
     }
     let count = usize::try_from(fields.i32()?).map_err(|_| ProducerFileError::Content)?;
@@ -152,7 +149,7 @@ pub fn snapshot_bytes(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> 
         bytes.extend_from_slice(&entry.coordinator_epoch.to_be_bytes());
         bytes.extend_from_slice(&entry.transaction_start.unwrap_or(Offset::NONE).0.to_be_bytes());
     }
-    let crc = crc32c(&bytes[6..]);
+    let crc = crc32c::crc32c(&bytes[6..]);
     bytes[2..6].copy_from_slice(&crc.to_be_bytes());
     bytes
 }
@@ -226,7 +223,7 @@ impl OwnFile {
             bytes.push(producer.count as u8);
             producer.batches().iter().for_each(|batch| put_batch(&mut bytes, batch));
         }
-        let crc = crc32c(&bytes[covered..]);
+        let crc = crc32c::crc32c(&bytes[covered..]);
         bytes[covered - 4..covered].copy_from_slice(&crc.to_be_bytes());
         bytes
     }
@@ -240,7 +237,7 @@ impl OwnFile {
         if u16::from_be_bytes(fields.take()?) != OWN_VERSION {
             return Err(ProducerFileError::Version);
         }
-        if u32::from_be_bytes(fields.take()?) != crc32c(fields.0) {
+        if u32::from_be_bytes(fields.take()?) != crc32c::crc32c(fields.0) {
             return Err(ProducerFileError::Crc);
         }
         let (lineage, end) = (Uuid(fields.take()?), Offset(fields.i64()?));

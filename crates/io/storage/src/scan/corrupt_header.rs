@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use protocol::{
-    checksum::Crc32c,
     records::batch::{ATTRIBUTES_AT, BATCH_LENGTH_AT, CRC_AT, HEADER_SIZE, LAST_OFFSET_DELTA_AT, LENGTH_END},
     types::Offset,
 };
@@ -45,13 +44,12 @@ impl<'a> Suspect<'a> {
     }
 
     pub(super) fn crc_matches(&self) -> Result<bool, DiskError> {
-        let (mut crc, mut chunk) = (Crc32c::default(), Vec::new());
-        crc.update(&self.header[ATTRIBUTES_AT..]);
+        let (mut crc, mut chunk) = (crc32c::crc32c(&self.header[ATTRIBUTES_AT..]), Vec::new());
         for position in (self.positions.start + HEADER_SIZE as u64..self.positions.end).step_by(CHUNK_BYTES as usize) {
             chunk.resize(CHUNK_BYTES.min(self.positions.end - position) as usize, 0);
             disk::read_exact(self.file, position, &mut chunk)?;
-            crc.update(&chunk);
+            crc = crc32c::crc32c_append(crc, &chunk);
         }
-        Ok(self.header[CRC_AT..ATTRIBUTES_AT] == crc.value().to_be_bytes())
+        Ok(self.header[CRC_AT..ATTRIBUTES_AT] == crc.to_be_bytes())
     }
 }

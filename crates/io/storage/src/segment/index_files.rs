@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{checksum::crc32c, types::Offset};
+use protocol::types::Offset;
 
 use super::{Aborted, Checksums, Flags, Index, Largest, Seal, Segment, note_largest};
 use crate::{
@@ -69,7 +69,7 @@ impl IndexSnapshot {
         let entries = self.index.entries_from(&source, 0, 0);
         let is_sparse = !source.finish()?;
         let (offsets, times, aborted) = (entries.offset_bytes(), entries.time_bytes(), self.aborted.clone());
-        let indexes = [&offsets, &times, &aborted].map(|bytes| crc32c(bytes));
+        let indexes = [&offsets, &times, &aborted].map(|bytes| crc32c::crc32c(bytes));
         let layout = match self.index.layout {
             Layout::Indexed if is_sparse => Layout::Unknown,
             layout => layout,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use protocol::{checksum::crc32c, records::BatchHeader, types::Offset};
+use protocol::{records::BatchHeader, types::Offset};
 
 use super::Largest;
 use crate::{
@@ -52,7 +52,7 @@ impl Checksums {
                 Err(error) if error.is_unreadable() => return Ok(false),
                 Err(error) => return Err(error),
             };
-            if crc32c(&bytes) != expected {
+            if crc32c::crc32c(&bytes) != expected {
                 return Ok(false);
             }
         }

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use protocol::{checksum::crc32c, records::legacy, types::Offset};
+use protocol::{records::legacy, types::Offset};
 
 use super::{Checksums, Index, Largest, Segment, seal::INDEX_BYTES_MAX};
 use crate::{
@@ -145,7 +145,7 @@ pub(crate) fn load_index(
     };
     let (Some(offsets), Some(times)) = (read(Kind::Index)?, read(Kind::TimeIndex)?) else { return Ok(None) };
     if let Some(Checksums { indexes: [of_offsets, of_times, _], .. }) = checksums {
-        let is_intact = crc32c(&offsets) == of_offsets && crc32c(&times) == of_times;
+        let is_intact = crc32c::crc32c(&offsets) == of_offsets && crc32c::crc32c(&times) == of_times;
         // The index also verifies what is left of a truncated file.
         return Ok(SegmentIndex::from_bytes(&offsets, &times, u64::MAX).filter(|_| is_intact));
     }

@@ -10,10 +10,7 @@ use super::{
     compression::{self, DecompressError},
     record::Records,
 };
-use crate::{
-    checksum::crc32c,
-    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp},
-};
+use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 /// The size of a batch's header in bytes. The records follow.
 pub const HEADER_SIZE: usize = 61;
@@ -392,7 +389,7 @@ pub fn patch_crc(batch: &mut [u8]) {
 }
 
 fn crc_of(batch: &[u8]) -> u32 {
-    crc32c(&batch[ATTRIBUTES_AT..])
+    crc32c::crc32c(&batch[ATTRIBUTES_AT..])
 }
 
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {

@@ -1,6 +1,6 @@
 //! Moves base offsets, which no CRC covers. No batch may be served at another offset, or be skipped silently.
 
-use protocol::{bugs, checksum::crc32c, records::batch::patch_placement};
+use protocol::{bugs, records::batch::patch_placement};
 
 use super::{
     repair::{Batches, NOTHING, assert_no_silent_change, content, repair},
@@ -163,7 +163,7 @@ fn a_segment_of_the_previous_release_is_verified_by_its_digest_until_it_is_reind
         let (mut node, config, size) = sealed(&disk);
         let list = String::from_utf8(node.file(crate::segment_list::FILE_NAME)).unwrap();
         let text = list.rsplit_once("\nend ").unwrap().0.replace(" +", " ");
-        let list = format!("{text}\nend {:08x}\n", crc32c(text.as_bytes()));
+        let list = format!("{text}\nend {:08x}\n", crc32c::crc32c(text.as_bytes()));
         write_file(&disk, &node.path(crate::segment_list::FILE_NAME), list.as_bytes()).unwrap();
         let mut log = node.open(config);
         if is_reindexed {
