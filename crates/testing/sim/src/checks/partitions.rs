@@ -56,8 +56,10 @@ impl Partitions {
     }
 }
 
-/// A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile.
+/// A mirror skips to its source's log start before its followers do, and lists no latest offset meanwhile. If it
+/// is replaced then, it keeps that start until it has truncated its log, even if the mirror has stopped.
 pub(super) fn is_skipping(partition: &Partition) -> bool {
-    let is_mirror = partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only());
-    is_mirror && !partition.latest_offset(FetchIsolation::HighWatermark).1
+    let may_skip =
+        partition.config().topic.mirror.as_ref().is_some_and(|mirror| mirror.is_read_only() || !partition.is_leader());
+    may_skip && !partition.latest_offset(FetchIsolation::HighWatermark).1
 }
