@@ -170,6 +170,25 @@ fn denials_keep_protecting_the_destinations_own_topics() {
 }
 
 #[test]
+fn denials_keep_protecting_released_topics_and_orphans() {
+    let secured = format!("{AUTHORIZER}{SUPER_USER}");
+    let (east, west) = (east(&secured), west(&secured));
+    ["s.moved", "s.stays", "gone"].into_iter().for_each(|topic| fill(&east, topic, 1));
+    east.ok("acl add User:orphan read topic gone --deny");
+    create_mirror(&west, "dr", &east, "--topics '.*' --acls 'User:.*'");
+    ["s.moved", "gone"].into_iter().for_each(|topic| await_records(&west, topic, "0\n"));
+    west.until(|| has_acl(&west, "User:orphan").then_some(()));
+    west.ok("mirror stop dr --topics s.moved --force --yes");
+    west.ok("acl add User:released read topic s. --prefix --deny");
+    east.ok("topic delete gone --yes");
+    east.ok("acl remove User:orphan read topic gone --deny");
+    for principal in ["User:released", "User:orphan"] {
+        assert!(await_omission(&west, "dr", "differs", principal).contains("is kept"));
+        assert!(has_acl(&west, principal));
+    }
+}
+
+#[test]
 fn a_failback_names_the_topics_that_never_reached_the_other_cluster() {
     let (east, west) = (east(""), west(""));
     fill(&east, "orders", 1);

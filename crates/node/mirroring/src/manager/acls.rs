@@ -16,7 +16,6 @@ use protocol::{
         delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
     },
-    sorted::SortedSet,
     status::{MirrorFault, MirrorFaultKind, SyncTask},
 };
 use server_common::RawResponse;
@@ -168,9 +167,12 @@ fn calls(
             members.get(name).is_some_and(|it| matches!(it.state, TopicState::Mirroring | TopicState::Paused));
         !follows && TopicMirror::of_topic(cx.image, name).is_none_or(|it| !it.is_orphan)
     };
-    let others: SortedSet<_> = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
-    let is_foreign = |name: &str| TopicMirror::of_topic(cx.image, name).is_none_or(|it| *it.name != *scope.mirror.name);
-    let own = others.iter().filter(|name| can_be_mirrored(name) && is_foreign(name)).cloned().collect();
+    let others = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
+    // A topic and its ACLs are often deleted together, before the copy is marked as an orphan.
+    let is_copied =
+        |name: &Arc<str>| opposite.listed.contains(&**name) && members.get(name).is_some_and(|it| !it.is_orphan);
+    let names = cx.image.topics.iter().map(|topic| &topic.name);
+    let own = names.filter(|name| can_be_mirrored(name) && !is_copied(name)).cloned().collect();
     let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, own: &own, opposite };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
@@ -201,8 +203,16 @@ fn calls(
     }
     for acl in &plan.kept_denials {
         let detail = format!(
-            "its denial on the topics {} is kept although the source lacks it, because it also applies to this \
+            "its denial on {} is kept although the source lacks it, because it protects this \
              cluster's own topics; if it is obsolete, pause any opposite mirror and remove it in both clusters",
+            acl.topic_pattern()
+        );
+        scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));
+    }
+    for acl in &plan.withheld_grants {
+        let detail = format!(
+            "its grant on {} is not copied, because this cluster lacks a denial that limits it at the source; create \
+             that denial here, or remove it there",
             acl.topic_pattern()
         );
         scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));

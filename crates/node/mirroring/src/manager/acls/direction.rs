@@ -46,6 +46,8 @@ enum Purpose {
 #[derive(Default)]
 pub(in crate::manager) struct Opposite {
     pub(super) topics: SortedSet<Arc<str>>,
+    /// All topics that the source lists.
+    pub(super) listed: SortedSet<String>,
     /// Whether its mirror decides about the ACLs that belong to no single topic.
     pub(super) prevails: bool,
     /// The mirrors with the same claim to those ACLs as ours, each with the principals that it selects.
@@ -55,6 +57,7 @@ pub(in crate::manager) struct Opposite {
 /// Looks for the source's copies of this cluster's topics.
 pub(in crate::manager) struct Survey {
     requests: Requests<Purpose>,
+    listed: SortedSet<String>,
     copies: Vec<(Arc<str>, TopicMirror)>,
     /// Whether the mirror has taken over topics, as in a switchover.
     has_switched: bool,
@@ -69,7 +72,7 @@ impl Survey {
         requests.push(Purpose::Topics, request_metadata(cx, &mut scope.client, Target::Any, None));
         let members = cx.members(&scope.mirror);
         let has_switched = members.values().any(|it| it.aligned_at.is_some() || it.state == TopicState::LogAlignment);
-        Self { requests, copies: Vec::new(), has_switched, is_denied: false, opposite: None }
+        Self { requests, listed: SortedSet::new(), copies: Vec::new(), has_switched, is_denied: false, opposite: None }
     }
 
     pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<Opposite, MirrorFault>> {
@@ -108,7 +111,7 @@ impl Survey {
             let request = DescribeConfigsRequest { resources: vec![defaults], ..Default::default() };
             self.requests.send(cx, &mut scope.client, Target::Any, Purpose::Principals, request);
         }
-        Opposite { topics, prevails, rivals: Vec::new() }
+        Opposite { topics, listed: std::mem::take(&mut self.listed), prevails, rivals: Vec::new() }
     }
 
     fn take_principals(&mut self, scope: &mut Scope, response: &RawResponse) -> Result<(), MirrorFault> {
@@ -138,9 +141,10 @@ impl Survey {
         scope.client.update(&metadata)?;
         require_cluster_id(&scope.mirror)?;
         let listed = metadata.topics.iter().filter_map(|topic| Some(topic.name.as_ref()?.to_text().into_owned()));
+        self.listed = listed.collect();
         let names = match self.has_switched {
             true => cx.image.topics.iter().map(|topic| topic.name.to_string()).collect::<Vec<_>>(),
-            false => listed.collect(),
+            false => self.listed.iter().cloned().collect(),
         };
         let may_be_copied = |name: &str| {
             let is_a_copy = cx

@@ -50,9 +50,25 @@ impl Binding<'_> {
         if self.pattern_type == PatternType::Prefixed.code() { Some(name) } else { (name == ANY).then(Cow::default) }
     }
 
-    /// A wildcard or prefixed resource, as in `shop.*`.
+    /// Its topics, as in `shop.*`.
     pub(super) fn topic_pattern(&self) -> String {
-        format!("{}*", self.topic_prefix().unwrap_or_default())
+        self.topic_prefix().map_or_else(|| self.resource_name.to_text().into_owned(), |prefix| format!("{prefix}*"))
+    }
+
+    fn denies_topic(&self) -> bool {
+        self.is_denial() && self.resource_type == ResourceKind::Topic.code()
+    }
+
+    /// Whether it denies a part of what a wildcard or prefixed `grant` allows.
+    fn limits(&self, grant: &Self) -> bool {
+        let is_shared = self.principal == grant.principal || self.principal == EVERYONE || grant.principal == EVERYONE;
+        self.denies_topic()
+            && is_shared
+            && grant.topic_prefix().is_some_and(|prefix| self.resource_name.to_text().starts_with(&*prefix))
+    }
+
+    fn applies_to_any(&self, topics: &SortedSet<Arc<str>>) -> bool {
+        self.topic_prefix().map_or_else(|| topics.contains(&*self.resource_name.to_text()), |it| covers(&it, topics))
     }
 
     fn denies_everyone(&self) -> bool {
@@ -66,7 +82,7 @@ pub(super) struct Reach<'a> {
     pub(super) members: &'a Members,
     /// This cluster's topics that do not follow the source, except orphans.
     pub(super) others: &'a SortedSet<Arc<str>>,
-    /// Those of them that never belonged to this mirror, except the brokers' internal topics.
+    /// The topics here that the source has no say in, including orphans. Their denials are never deleted.
     pub(super) own: &'a SortedSet<Arc<str>>,
     pub(super) opposite: &'a Opposite,
 }
@@ -89,11 +105,6 @@ impl Reach<'_> {
     fn rival(&self, acl: &Binding<'_>) -> Option<&Arc<str>> {
         let mut rivals = self.opposite.rivals.iter();
         rivals.find(|(_, principals)| principals.matches(&acl.principal.to_text())).map(|(name, _)| name)
-    }
-
-    /// Whether deleting it could open one of this cluster's own topics.
-    fn protects_own_topic(&self, acl: &Binding<'_>) -> bool {
-        acl.is_denial() && acl.topic_prefix().is_some_and(|prefix| covers(&prefix, self.own))
     }
 
     fn claim(&self, acl: &Binding<'_>) -> Claim {
@@ -158,6 +169,8 @@ pub(super) struct Plan<'a> {
     pub(super) contested_by_source: SortedMap<String, Arc<str>>,
     /// The denials that the source lacks, but that stay because they also apply to this cluster's own topics.
     pub(super) kept_denials: Vec<Binding<'a>>,
+    /// The wildcard and prefixed grants that are not created, because a denial that limits them is not either.
+    pub(super) withheld_grants: Vec<Binding<'a>>,
     /// Whether ACLs differ that are left to the source's own mirror.
     pub(super) has_yielded: bool,
 }
@@ -198,29 +211,27 @@ pub(super) fn plan<'a>(
     let is_selected = |acl: &Binding<'_>| mirror.acl_principals.matches(&acl.principal.to_text());
     let wide_grants =
         source.iter().filter(|acl| !acl.is_denial() && is_selected(acl) && reach.claim(acl) == Claim::Full);
-    let wide_grants =
-        wide_grants.filter_map(|acl| Some((acl.principal.to_text(), acl.topic_prefix()?))).collect::<Vec<_>>();
-    let limits_wide_grant = |acl: &Binding<'_>| {
-        let (name, principal) = (acl.resource_name.to_text(), acl.principal.to_text());
+    let wide_grants = wide_grants.filter(|acl| acl.topic_prefix().is_some()).collect::<Vec<_>>();
+    let limits_wide_grant = |acl: &Binding<'a>| {
         // The denials of a topic that the source mirrors are managed here.
-        let ours = &reach.opposite.topics;
-        let is_ours = acl.topic_prefix().map_or_else(|| ours.contains(&*name), |prefix| covers(&prefix, ours));
-        let is_foreign = acl.resource_type == ResourceKind::Topic.code() && !is_ours;
-        let limits = |(grantee, prefix): &(Cow<'_, str>, Cow<'_, str>)| {
-            (*grantee == principal || grantee == EVERYONE || principal == EVERYONE) && name.starts_with(&**prefix)
-        };
-        acl.is_denial() && is_foreign && reach.claim(acl) == Claim::None && wide_grants.iter().any(limits)
+        wide_grants.iter().any(|grant| acl.limits(grant))
+            && reach.claim(acl) == Claim::None
+            && !acl.applies_to_any(&reach.opposite.topics)
     };
-    let is_required = |acl: &Binding<'_>| {
+    let is_required = |acl: &Binding<'a>| {
         (acl.denies_everyone() || creates_all_denials) && reach.creates_denial(acl) || limits_wide_grant(acl)
     };
     // Older clusters store invalid hosts. These match no client, and our controller would reject them.
     let new = source.difference(&local).filter(|acl| is_valid_host(&acl.host.to_text()));
-    let new = new.filter(|acl| is_required(acl) || owns(acl, false));
-    (plan.new_denials, plan.new_grants) = new.cloned().partition(Binding::is_denial);
+    let (new, left_out): (Vec<_>, Vec<_>) = new.partition(|acl| is_required(acl) || owns(acl, false));
     let old = local.difference(&source).filter(|acl| owns(acl, true));
     (plan.old_denials, plan.old_grants) = old.cloned().partition(Binding::is_denial);
-    plan.kept_denials = plan.old_denials.extract_if(.., |acl| reach.protects_own_topic(acl)).collect();
+    (plan.new_denials, plan.new_grants) = new.into_iter().cloned().partition(Binding::is_denial);
+    let lacks_denial =
+        |grant: &mut Binding<'a>| grant.topic_prefix().is_some() && left_out.iter().any(|acl| acl.limits(grant));
+    plan.withheld_grants = plan.new_grants.extract_if(.., lacks_denial).collect();
+    plan.kept_denials =
+        plan.old_denials.extract_if(.., |acl| acl.denies_topic() && acl.applies_to_any(reach.own)).collect();
     plan
 }
 
@@ -322,7 +333,7 @@ mod tests {
         };
         let members =
             ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
-        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields, rivals: Vec::new() };
+        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields, ..Opposite::default() };
         let (members, others) = (&members.into(), &["shop.b.2".into()].into());
         let own = &["shop.own".into()].into_iter().filter(|own: &Arc<str>| **own == *name).collect();
         let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, own, opposite };
@@ -378,6 +389,28 @@ mod tests {
             let local = acls("+a -b").map(|acl| Binding { resource_name: "*".into(), ..acl });
             let plan = plan(&Reach { mirror, members, others: &own, own: &own, opposite }, &[], acls(""), local);
             assert_eq!([plan.old_grants, plan.old_denials, plan.kept_denials].map(|acls| acls.len()), expected);
+        }
+    }
+
+    #[test]
+    fn an_orphan_keeps_its_denials() {
+        let (mirror, opposite) = (&mirror("dr", "User:.*", "active"), &Opposite::default());
+        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
+        let reach = Reach { mirror, members, others: &SortedSet::new(), own: &["t".into()].into(), opposite };
+        let plan = plan(&reach, &[], acls(""), acls("+a -b"));
+        assert_eq!([plan.old_grants, plan.old_denials, plan.kept_denials].map(|acls| acls.len()), [1, 0, 1]);
+    }
+
+    #[test]
+    fn a_wide_grant_waits_for_a_denial_that_is_managed_here() {
+        let on = |text, name: &'static str| acls(text).map(move |acl| Binding { resource_name: name.into(), ..acl });
+        let (mirror, own) = (&mirror("dr", "User:.*", "active"), &SortedSet::from(["moved".into()]));
+        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
+        let opposite = &Opposite { topics: own.clone(), ..Opposite::default() };
+        for (local, expected) in [("", [1, 1, 0]), ("-a", [2, 0, 0])] {
+            let source = on("+a +b", "*").chain(on("-a", "moved"));
+            let plan = plan(&Reach { mirror, members, others: own, own, opposite }, &[], source, on(local, "moved"));
+            assert_eq!([plan.new_grants, plan.withheld_grants, plan.new_denials].map(|acls| acls.len()), expected);
         }
     }
 
