@@ -39,7 +39,8 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use server_common::{
-    AutoTopicCreationManager, ControllerChannel, MetadataCache, Notify, RawResponse, Step, logging::truncate,
+    Authorizer, AutoTopicCreationManager, ControllerChannel, MetadataCache, Notify, RawResponse, Step,
+    logging::truncate,
 };
 
 use self::{
@@ -149,7 +150,7 @@ pub struct MirrorContext<'a> {
     pub new_topics: &'a AutoTopicCreationManager,
     /// Returns the IDs of the quorum's voters.
     pub voters: &'a dyn Fn() -> Vec<i32>,
-    pub has_authorizer: bool,
+    pub authorizer: Option<&'a Authorizer>,
     pub has_share_groups: bool,
     pub has_remote_storage: bool,
     pub now: Now,

@@ -213,16 +213,22 @@ impl fmt::Display for Rule {
     }
 }
 
+impl Operation {
+    /// Whether a grant of this operation also allows `other`, as `Read` does `Describe`.
+    #[must_use]
+    pub fn implies(self, other: Self) -> bool {
+        match other {
+            Self::Describe => [Self::Read, Self::Write, Self::Delete, Self::Alter].contains(&self),
+            Self::DescribeConfigs => self == Self::AlterConfigs,
+            _ => false,
+        }
+    }
+}
+
 /// Whether an ACL is about an operation.
 fn covers(acl: &Acl, operation: Operation) -> bool {
-    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
     let Some(of_acl) = Operation::from_code(acl.operation) else { return false };
-    let is_implied = || match operation {
-        Describe => [Read, Write, Delete, Alter].contains(&of_acl),
-        DescribeConfigs => of_acl == AlterConfigs,
-        _ => false,
-    };
-    of_acl == All || of_acl == operation || is_allow(acl) && is_implied()
+    of_acl == Operation::All || of_acl == operation || is_allow(acl) && of_acl.implies(operation)
 }
 
 pub(crate) fn is_allow(acl: &Acl) -> bool {

@@ -20,6 +20,9 @@ pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 pub const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 /// The topic of the schema registry, which creates it with the settings that it needs.
 pub const SCHEMAS: &str = "_schemas";
+/// ACLs for a subject are on the topic resource `_schemas:SUBJECT`, a name that no topic can have. Kafka's protocol
+/// and tools have no resource type for subjects.
+pub const SUBJECT_ACL_PREFIX: &str = "_schemas:";
 /// The metadata log, which clients cannot create or see.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 

@@ -189,6 +189,40 @@ fn denials_keep_protecting_released_topics_and_orphans() {
 }
 
 #[test]
+fn the_acls_of_a_recreated_topic_do_not_open_the_copy_of_the_old_one() {
+    let secured = format!("{AUTHORIZER}{SUPER_USER}");
+    let (east, west) = (east(&secured), west(&secured));
+    fill(&east, "t", 1);
+    east.ok("acl add User:bob read topic t --deny");
+    create_mirror(&west, "dr", &east, "--topics t --acls 'User:.*'");
+    await_records(&west, "t", "0\n");
+    west.until(|| has_acl(&west, "User:bob").then_some(()));
+    east.ok("topic delete t --yes");
+    fill(&east, "t", 2);
+    east.ok("acl remove User:bob read topic t --deny");
+    east.ok("acl add User:bob write topic t");
+    await_rounds(&west, "dr");
+    let reason = await_omission(&west, "dr", "differs", "User:bob");
+    assert!(reason.contains("denial on Topic t is kept") && reason.contains("grant on Topic t is not"), "{reason}");
+    assert!(!west.ok("acl list").contains("write"));
+}
+
+#[test]
+fn the_last_acl_of_a_topic_stays_if_topics_without_acls_are_open_to_everyone() {
+    let (east, west) =
+        (east(&format!("{AUTHORIZER}{SUPER_USER}")), west(&format!("{AUTHORIZER}{SUPER_USER}{ALLOW_ALL}")));
+    fill(&east, "pay", 1);
+    east.ok("acl add User:ann read topic pay");
+    create_mirror(&west, "dr", &east, "--topics pay --acls 'User:.*'");
+    west.until(|| has_acl(&west, "User:ann").then_some(()));
+    east.ok("acl remove User:ann read topic pay");
+    assert!(await_omission(&west, "dr", "differs", "User:ann").contains("allow.everyone.if.no.acl.found"));
+    assert!(has_acl(&west, "User:ann"));
+    east.ok("acl add User:bob read topic pay");
+    west.until(|| (has_acl(&west, "User:bob") && !has_acl(&west, "User:ann")).then_some(()));
+}
+
+#[test]
 fn a_failback_names_the_topics_that_never_reached_the_other_cluster() {
     let (east, west) = (east(""), west(""));
     fill(&east, "orders", 1);

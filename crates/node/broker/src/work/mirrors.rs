@@ -27,7 +27,7 @@ fn with_context(node: &Node, notify: &Arc<Notify>, now: Now, step: impl FnOnce(&
         has_share_groups: node.has_share_groups(),
         new_topics: &node.controller_clients.auto_topic_creation,
         voters: &|| node.quorum.last_overview().voters.iter().map(|(id, _)| id.0).collect(),
-        has_authorizer: node.clients.authorizer.is_some(),
+        authorizer: node.clients.authorizer.as_deref(),
         has_remote_storage: node.remote.is_enabled(),
         now,
         next_step: Cell::new(None),

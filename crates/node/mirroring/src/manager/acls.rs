@@ -16,13 +16,18 @@ use protocol::{
         delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
     },
-    status::{MirrorFault, MirrorFaultKind, SyncTask},
+    sorted::{SortedMap, SortedSet},
+    status::{MirrorFault, MirrorFaultKind, Omission, SyncTask},
 };
-use server_common::RawResponse;
+use server_common::{
+    Authorizer, RawResponse,
+    logging::{join_first, truncate},
+};
 
 use self::{
+    binding::Binding,
     direction::{Opposite, Survey},
-    plan::{Binding, Reach},
+    plan::{Plan, Reach},
 };
 use super::{
     MirrorContext,
@@ -32,7 +37,9 @@ use super::{
 };
 use crate::source_client::{self, SourceRequest, Target};
 
+mod binding;
 mod direction;
+mod guard;
 mod plan;
 
 /// Confluent Cloud lists its principals by number, unless it is asked for this one.
@@ -40,6 +47,12 @@ const BY_RESOURCE_ID: &str = "UserV2:*";
 
 /// In a filter, the code that matches every value.
 const ANY: i8 = 1;
+
+/// The most resource patterns that an omission names for one reason.
+const PATTERNS_MAX: usize = 3;
+
+/// Explanations by principal.
+type Details = SortedMap<String, Vec<String>>;
 
 type Encoder = fn(&[Binding<'_>]) -> Write;
 
@@ -70,7 +83,7 @@ impl Round for AclsRound {
     fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         loop {
             *self = match self {
-                Self::Start if !cx.has_authorizer => {
+                Self::Start if cx.authorizer.is_none() => {
                     let detail = "this cluster has no authorizer; set authorizer.class.name";
                     return Poll::Ready(Err(fault(MirrorFaultKind::Unsupported, detail)));
                 }
@@ -169,54 +182,25 @@ fn calls(
     };
     let others = cx.image.topics.iter().map(|topic| Arc::clone(&topic.name)).filter(is_other).collect();
     // A topic and its ACLs are often deleted together, before the copy is marked as an orphan.
-    let is_copied =
-        |name: &Arc<str>| opposite.listed.contains(&**name) && members.get(name).is_some_and(|it| !it.is_orphan);
+    let is_copied = |name: &Arc<str>| {
+        members.get(name).zip(opposite.listed.get(&**name)).is_some_and(|(member, id)| {
+            !member.is_orphan && member.source_topic_id.zip(*id).is_none_or(|(copied, listed)| copied == listed)
+        })
+    };
     let names = cx.image.topics.iter().map(|topic| &topic.name);
     let own = names.filter(|name| can_be_mirrored(name) && !is_copied(name)).cloned().collect();
-    let reach = Reach { mirror: &scope.mirror, members: &members, others: &others, own: &own, opposite };
+    let is_open_by_default = cx.authorizer.is_some_and(Authorizer::is_open_by_default);
+    let reach =
+        Reach { mirror: &scope.mirror, members: &members, others: &others, own: &own, opposite, is_open_by_default };
     let mut plan = plan::plan(&reach, &scope.mirrors, bindings(listings), local);
     for expression in scope.mirror.acl_principals.iter() {
         let has_match = bindings(listings).any(|acl| expression.matches(&acl.principal.to_text()));
         scope.omissions.extend(coverage::check(expression, "principal", has_match, false));
     }
-    if plan.has_yielded {
-        let detail = "the source still mirrors from this cluster, so only the ACLs of this mirror's own topics are \
-                      copied from it; change the others here";
-        scope.omissions.push(omission(fault(MirrorFaultKind::Differs, detail)));
-    }
     // An older source stores such a grant but ignores it, and its ACLs do not show that.
     let is_in_effect = cx.image.metadata_version() >= MetadataVersion::ACL_RANGES;
-    for grant in plan.new_grants.extract_if(.., |acl| is_in_effect && acl.has_range()) {
-        let detail = format!("the source may ignore its ACL that allows {}; create it by hand", grant.host);
-        scope.omissions.push(omission_of(&grant.principal.to_text(), fault(MirrorFaultKind::Unsupported, detail)));
-    }
-    for (principal, other) in &plan.contested {
-        let detail = format!("the mirror {other} also copies this principal's ACLs, so neither changes them");
-        scope.omissions.push(omission_of(principal, fault(MirrorFaultKind::Unsupported, detail)));
-    }
-    for (principal, other) in &plan.contested_by_source {
-        let detail = format!(
-            "the source's mirror {other} copies this principal's ACLs the other way, so those of groups, transactional \
-             IDs and wildcards are not copied; make them equal by hand, or select the principal in only one mirror"
-        );
-        scope.omissions.push(omission_of(principal, fault(MirrorFaultKind::Differs, detail)));
-    }
-    for acl in &plan.kept_denials {
-        let detail = format!(
-            "its denial on {} is kept although the source lacks it, because it protects this \
-             cluster's own topics; if it is obsolete, pause any opposite mirror and remove it in both clusters",
-            acl.topic_pattern()
-        );
-        scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));
-    }
-    for acl in &plan.withheld_grants {
-        let detail = format!(
-            "its grant on {} is not copied, because this cluster lacks a denial that limits it at the source; create \
-             that denial here, or remove it there",
-            acl.topic_pattern()
-        );
-        scope.omissions.push(omission_of(&acl.principal.to_text(), fault(MirrorFaultKind::Differs, detail)));
-    }
+    let ranges = plan.new_grants.extract_if(.., |acl| is_in_effect && acl.has_range()).collect::<Vec<_>>();
+    scope.omissions.extend(omissions(&plan, &ranges));
     let (create, delete): (Encoder, Encoder) = (create, delete);
     let steps = [
         (&plan.new_denials, create, false),
@@ -228,6 +212,43 @@ fn calls(
         acls.chunks(BATCH_MAX).map(move |batch| (ControllerCall::new(write(batch)), widens))
     });
     calls.collect()
+}
+
+/// A report has one entry for each principal and kind of fault, so that entry gives all the reasons.
+fn omissions(plan: &Plan<'_>, ranges: &[Binding<'_>]) -> Vec<Omission> {
+    use MirrorFaultKind::{Differs, Unsupported};
+    let (mut unsupported, mut differing) = (Details::new(), Details::new());
+    let add = |details: &mut Details, principal: &str, text| details.entry(principal.into()).or_default().push(text);
+    let mut hosts = SortedMap::<_, SortedSet<_>>::new();
+    ranges.iter().for_each(|acl| _ = hosts.entry(&acl.principal).or_default().insert(acl.host.to_string()));
+    for (principal, hosts) in hosts {
+        let hosts = join_first(hosts.into_iter(), PATTERNS_MAX);
+        let detail = format!("the source may ignore its ACL that allows {hosts}; create it by hand");
+        add(&mut unsupported, &principal.to_text(), detail);
+    }
+    for (principal, other) in &plan.contested {
+        let detail = format!("the mirror {other} also copies this principal's ACLs, so neither changes them");
+        add(&mut unsupported, principal, detail);
+    }
+    for (principal, other) in &plan.contested_by_source {
+        let detail = format!(
+            "the source's mirror {other} copies this principal's ACLs the other way, so those of groups, transactional \
+             IDs and wildcards are not copied; make them equal by hand, or select the principal in only one mirror"
+        );
+        add(&mut differing, principal, detail);
+    }
+    let mut held = SortedMap::<_, SortedSet<_>>::new();
+    plan.held.iter().for_each(|(hold, acl)| _ = held.entry((&acl.principal, hold)).or_default().insert(acl.pattern()));
+    for ((principal, hold), patterns) in held {
+        let patterns = join_first(patterns.iter().map(|pattern| truncate(pattern)), PATTERNS_MAX);
+        add(&mut differing, &principal.to_text(), hold.explain(&patterns));
+    }
+    let yielded = "the source still mirrors from this cluster, so only the ACLs of this mirror's own topics are copied \
+                   from it; change the others here";
+    let of_principals = [(Unsupported, unsupported), (Differs, differing)].into_iter().flat_map(|(kind, details)| {
+        details.into_iter().map(move |(principal, texts)| omission_of(&principal, fault(kind, texts.join("; also, "))))
+    });
+    of_principals.chain(plan.has_yielded.then(|| omission(fault(Differs, yielded)))).collect()
 }
 
 fn create(acls: &[Binding<'_>]) -> Write {

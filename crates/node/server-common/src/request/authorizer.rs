@@ -62,6 +62,12 @@ impl Authorizer {
         self.super_users.contains(principal)
     }
 
+    /// `allow.everyone.if.no.acl.found`
+    #[must_use]
+    pub fn is_open_by_default(&self) -> bool {
+        self.by_default
+    }
+
     /// Logs how many denials of the last second were not logged.
     pub fn tick(&self, now: Monotonic) {
         self.log_limit.tick(now);

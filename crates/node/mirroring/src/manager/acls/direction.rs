@@ -18,9 +18,9 @@ use protocol::{
         describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         metadata::MetadataRequest,
     },
-    sorted::SortedSet,
+    sorted::{SortedMap, SortedSet},
     status::{MirrorFault, MirrorFaultKind, Omission},
-    types::Timestamp,
+    types::{Timestamp, Uuid},
 };
 use server_common::RawResponse;
 
@@ -46,8 +46,8 @@ enum Purpose {
 #[derive(Default)]
 pub(in crate::manager) struct Opposite {
     pub(super) topics: SortedSet<Arc<str>>,
-    /// All topics that the source lists.
-    pub(super) listed: SortedSet<String>,
+    /// All topics that the source lists, with their IDs if it has any.
+    pub(super) listed: SortedMap<String, Option<Uuid>>,
     /// Whether its mirror decides about the ACLs that belong to no single topic.
     pub(super) prevails: bool,
     /// The mirrors with the same claim to those ACLs as ours, each with the principals that it selects.
@@ -57,7 +57,7 @@ pub(in crate::manager) struct Opposite {
 /// Looks for the source's copies of this cluster's topics.
 pub(in crate::manager) struct Survey {
     requests: Requests<Purpose>,
-    listed: SortedSet<String>,
+    listed: SortedMap<String, Option<Uuid>>,
     copies: Vec<(Arc<str>, TopicMirror)>,
     /// Whether the mirror has taken over topics, as in a switchover.
     has_switched: bool,
@@ -72,7 +72,7 @@ impl Survey {
         requests.push(Purpose::Topics, request_metadata(cx, &mut scope.client, Target::Any, None));
         let members = cx.members(&scope.mirror);
         let has_switched = members.values().any(|it| it.aligned_at.is_some() || it.state == TopicState::LogAlignment);
-        Self { requests, listed: SortedSet::new(), copies: Vec::new(), has_switched, is_denied: false, opposite: None }
+        Self { requests, listed: SortedMap::new(), copies: Vec::new(), has_switched, is_denied: false, opposite: None }
     }
 
     pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<Opposite, MirrorFault>> {
@@ -140,11 +140,13 @@ impl Survey {
         let metadata = decode::<MetadataRequest<'_>>(response)?;
         scope.client.update(&metadata)?;
         require_cluster_id(&scope.mirror)?;
-        let listed = metadata.topics.iter().filter_map(|topic| Some(topic.name.as_ref()?.to_text().into_owned()));
+        let listed = metadata.topics.iter().filter_map(|topic| {
+            Some((topic.name.as_ref()?.to_text().into_owned(), Some(topic.topic_id).filter(|id| !id.is_zero())))
+        });
         self.listed = listed.collect();
         let names = match self.has_switched {
             true => cx.image.topics.iter().map(|topic| topic.name.to_string()).collect::<Vec<_>>(),
-            false => self.listed.iter().cloned().collect(),
+            false => self.listed.keys().cloned().collect(),
         };
         let may_be_copied = |name: &str| {
             let is_a_copy = cx

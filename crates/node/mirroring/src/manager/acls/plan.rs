@@ -6,75 +6,26 @@
 //!
 //! Grants to `User:*` are limited by the denials of every principal, so a mirror that selects it creates them all.
 //! Likewise, a wildcard or prefixed grant comes with the denials that limit it, also for topics that are not mirrored.
+//!
+//! The result then passes through [`guard`], which holds back what is unsafe.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use metadata::{
-    authorizer::{ANY, EVERYONE, PatternType, Permission, ResourceKind, is_valid_host},
+    authorizer::{EVERYONE, ResourceKind, is_valid_host},
     mirror::{Expression, MirrorConfig, Phase, TopicState},
+    topic_name::SCHEMAS,
 };
-use protocol::{
-    sorted::{SortedMap, SortedSet},
-    types::Str,
-};
+use protocol::sorted::{SortedMap, SortedSet};
 
-use super::direction::Opposite;
+use super::{
+    binding::{Binding, Index, covers},
+    direction::Opposite,
+    guard::{self, Hold},
+};
 use crate::manager::Members;
 
 const KINDS: [ResourceKind; 3] = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
-
-/// An ACL without its ID.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Binding<'a> {
-    pub(super) resource_type: i8,
-    pub(super) resource_name: Str<'a>,
-    pub(super) pattern_type: i8,
-    pub(super) principal: Str<'a>,
-    pub(super) host: Str<'a>,
-    pub(super) operation: i8,
-    pub(super) permission_type: i8,
-}
-
-impl Binding<'_> {
-    fn is_denial(&self) -> bool {
-        self.permission_type != Permission::Allow.code()
-    }
-
-    pub(super) fn has_range(&self) -> bool {
-        self.host.to_text().contains('/')
-    }
-
-    /// The prefix of the topics that it applies to; `None` if it names one topic, or another kind of resource.
-    fn topic_prefix(&self) -> Option<Cow<'_, str>> {
-        let name = Some(self.resource_name.to_text()).filter(|_| self.resource_type == ResourceKind::Topic.code())?;
-        if self.pattern_type == PatternType::Prefixed.code() { Some(name) } else { (name == ANY).then(Cow::default) }
-    }
-
-    /// Its topics, as in `shop.*`.
-    pub(super) fn topic_pattern(&self) -> String {
-        self.topic_prefix().map_or_else(|| self.resource_name.to_text().into_owned(), |prefix| format!("{prefix}*"))
-    }
-
-    fn denies_topic(&self) -> bool {
-        self.is_denial() && self.resource_type == ResourceKind::Topic.code()
-    }
-
-    /// Whether it denies a part of what a wildcard or prefixed `grant` allows.
-    fn limits(&self, grant: &Self) -> bool {
-        let is_shared = self.principal == grant.principal || self.principal == EVERYONE || grant.principal == EVERYONE;
-        self.denies_topic()
-            && is_shared
-            && grant.topic_prefix().is_some_and(|prefix| self.resource_name.to_text().starts_with(&*prefix))
-    }
-
-    fn applies_to_any(&self, topics: &SortedSet<Arc<str>>) -> bool {
-        self.topic_prefix().map_or_else(|| topics.contains(&*self.resource_name.to_text()), |it| covers(&it, topics))
-    }
-
-    fn denies_everyone(&self) -> bool {
-        self.is_denial() && self.principal == EVERYONE
-    }
-}
 
 /// The resources whose ACLs a mirror copies.
 pub(super) struct Reach<'a> {
@@ -82,9 +33,11 @@ pub(super) struct Reach<'a> {
     pub(super) members: &'a Members,
     /// This cluster's topics that do not follow the source, except orphans.
     pub(super) others: &'a SortedSet<Arc<str>>,
-    /// The topics here that the source has no say in, including orphans. Their denials are never deleted.
+    /// The topics here that the source has no say in, including those that it has deleted or recreated.
     pub(super) own: &'a SortedSet<Arc<str>>,
     pub(super) opposite: &'a Opposite,
+    /// `allow.everyone.if.no.acl.found`
+    pub(super) is_open_by_default: bool,
 }
 
 /// How far a mirror is responsible for an ACL.
@@ -113,17 +66,22 @@ impl Reach<'_> {
             () if self.rival(acl).is_some() => Claim::Contested,
             () => Claim::Full,
         };
-        if acl.resource_type != ResourceKind::Topic.code() {
+        if !acl.is_on_topics() {
             return shared;
         }
-        let Some(prefix) = &acl.topic_prefix() else {
-            let name = acl.resource_name.to_text();
-            return match self.members.get(&*name).map(|member| member.state) {
-                Some(TopicState::Mirroring | TopicState::Paused) => Claim::Full,
-                None if !self.mirror.owns(&name) || self.own.contains(&*name) => Claim::None,
-                _ => shared,
-            };
+        let of_topic = |name: &str| match self.members.get(name).map(|member| member.state) {
+            Some(TopicState::Mirroring | TopicState::Paused) => Claim::Full,
+            None if !self.mirror.owns(name) || self.own.contains(name) => Claim::None,
+            _ => shared,
         };
+        if acl.is_on_subjects() {
+            // Subjects follow the registry. Without it, their denials still limit the grants on their topics.
+            return match of_topic(SCHEMAS) {
+                Claim::None if !self.opposite.topics.contains(SCHEMAS) => Claim::Denial,
+                claim => claim,
+            };
+        }
+        let Some(prefix) = &acl.prefix() else { return of_topic(&acl.resource_name.to_text()) };
         let prefix = &**prefix;
         let covers_member =
             self.members.range(Arc::from(prefix)..).next().is_some_and(|(it, _)| it.starts_with(prefix));
@@ -141,19 +99,21 @@ impl Reach<'_> {
         }
     }
 
+    pub(super) fn selects_grant(&self, acl: &Binding<'_>) -> bool {
+        !acl.is_denial()
+            && self.mirror.acl_principals.matches(&acl.principal.to_text())
+            && self.claim(acl) != Claim::None
+    }
+
     /// Without a denial, a grant on one of the mirror's topics would allow more here than at the source.
     fn creates_denial(&self, acl: &Binding<'_>) -> bool {
         acl.is_denial()
             && match self.claim(acl) {
                 Claim::None => false,
-                Claim::Denial | Claim::Yielded | Claim::Contested => acl.resource_type == ResourceKind::Topic.code(),
+                Claim::Denial | Claim::Yielded | Claim::Contested => acl.is_on_topics(),
                 Claim::Full => true,
             }
     }
-}
-
-fn covers(prefix: &str, topics: &SortedSet<Arc<str>>) -> bool {
-    topics.range(Arc::from(prefix)..).next().is_some_and(|topic| topic.starts_with(prefix))
 }
 
 /// Applied in this order, no intermediate state allows what both the old and the new ACLs deny.
@@ -167,10 +127,8 @@ pub(super) struct Plan<'a> {
     pub(super) contested: SortedMap<String, Arc<str>>,
     /// The same for mirrors of the source.
     pub(super) contested_by_source: SortedMap<String, Arc<str>>,
-    /// The denials that the source lacks, but that stay because they also apply to this cluster's own topics.
-    pub(super) kept_denials: Vec<Binding<'a>>,
-    /// The wildcard and prefixed grants that are not created, because a denial that limits them is not either.
-    pub(super) withheld_grants: Vec<Binding<'a>>,
+    /// The ACLs for which it is unsafe to follow the source.
+    pub(super) held: Vec<(Hold, Binding<'a>)>,
     /// Whether ACLs differ that are left to the source's own mirror.
     pub(super) has_yielded: bool,
 }
@@ -208,13 +166,15 @@ pub(super) fn plan<'a>(
         plan.contested.extend(rival.map(|other| (principal.into_owned(), Arc::clone(&other.name))));
         rival.is_none()
     };
-    let is_selected = |acl: &Binding<'_>| mirror.acl_principals.matches(&acl.principal.to_text());
-    let wide_grants =
-        source.iter().filter(|acl| !acl.is_denial() && is_selected(acl) && reach.claim(acl) == Claim::Full);
-    let wide_grants = wide_grants.filter(|acl| acl.topic_prefix().is_some()).collect::<Vec<_>>();
+    let wide_grants = Index::new(
+        source
+            .iter()
+            .filter(|acl| acl.prefix().is_some() && reach.selects_grant(acl) && reach.claim(acl) == Claim::Full),
+    );
     let limits_wide_grant = |acl: &Binding<'a>| {
         // The denials of a topic that the source mirrors are managed here.
-        wide_grants.iter().any(|grant| acl.limits(grant))
+        acl.is_denial()
+            && wide_grants.overlapping(acl).iter().any(|grant| acl.limits(grant))
             && reach.claim(acl) == Claim::None
             && !acl.applies_to_any(&reach.opposite.topics)
     };
@@ -227,197 +187,10 @@ pub(super) fn plan<'a>(
     let old = local.difference(&source).filter(|acl| owns(acl, true));
     (plan.old_denials, plan.old_grants) = old.cloned().partition(Binding::is_denial);
     (plan.new_denials, plan.new_grants) = new.into_iter().cloned().partition(Binding::is_denial);
-    let lacks_denial =
-        |grant: &mut Binding<'a>| grant.topic_prefix().is_some() && left_out.iter().any(|acl| acl.limits(grant));
-    plan.withheld_grants = plan.new_grants.extract_if(.., lacks_denial).collect();
-    plan.kept_denials =
-        plan.old_denials.extract_if(.., |acl| acl.denies_topic() && acl.applies_to_any(reach.own)).collect();
+    let left_out = Index::new(left_out.into_iter().filter(|acl| acl.is_denial()));
+    guard::hold_back(&mut plan, reach, (&source, &local), &left_out);
     plan
 }
 
 #[cfg(test)]
-mod tests {
-    use metadata::mirror::TopicMirror;
-
-    use super::*;
-
-    fn mirror(name: &str, principals: &str, phase: &str) -> Arc<MirrorConfig> {
-        let values = [
-            ("bootstrap.servers", "a:1"),
-            ("topics.include", r"t,shop\..*"),
-            ("acls.principals", principals),
-            ("phase", phase),
-        ];
-        Arc::new(
-            MirrorConfig::new(name, &values.map(|(key, value)| (key.to_owned(), value.to_owned())).into()).unwrap(),
-        )
-    }
-
-    /// `+` grants and `-` denies a principal access to a topic; `c` is a grant on the cluster.
-    fn acls(text: &str) -> impl Iterator<Item = Binding<'_>> {
-        text.split_whitespace().map(|word| Binding {
-            resource_type: if word.starts_with('c') { ResourceKind::Cluster } else { ResourceKind::Topic }.code(),
-            resource_name: "t".into(),
-            pattern_type: 3,
-            principal: format!("User:{}", &word[1..]).into(),
-            host: "*".into(),
-            operation: 3,
-            permission_type: if word.starts_with('-') { Permission::Deny } else { Permission::Allow }.code(),
-        })
-    }
-
-    /// The principals of the four steps, and the contested ones.
-    fn steps(mirrors: &[Arc<MirrorConfig>], source: &str, local: &str) -> String {
-        let plan = plan(
-            &Reach {
-                mirror: &mirrors[0],
-                members: &Members::new(),
-                others: &SortedSet::new(),
-                own: &SortedSet::new(),
-                opposite: &Opposite::default(),
-            },
-            mirrors,
-            acls(source),
-            acls(local),
-        );
-        let steps = [plan.new_denials, plan.new_grants, plan.old_grants, plan.old_denials];
-        let steps = steps.map(|acls| acls.iter().map(|acl| acl.principal.to_string()).collect::<String>());
-        format!("{}|{}", steps.join("|"), plan.contested.into_keys().collect::<String>()).replace("User:", "")
-    }
-
-    #[test]
-    fn selected_principals_get_the_sources_acls() {
-        let mirrors = [mirror("dr", "User:[a-e]", "active")];
-        assert_eq!(steps(&mirrors, "-a +b +e ca +x -y", "+c -d +e cb +z"), "a|b|c|d|");
-    }
-
-    #[test]
-    fn denials_of_everyone_are_copied_but_deleted_only_if_selected() {
-        assert_eq!(steps(&[mirror("dr", "User:a", "active")], "-* +*", ""), "*||||");
-        assert_eq!(steps(&[mirror("dr", "User:a", "active")], "", "-*"), "||||");
-        assert_eq!(steps(&[mirror("dr", "User:.*", "active")], "", "-*"), "|||*|");
-    }
-
-    #[test]
-    fn grants_to_everyone_come_with_all_denials() {
-        let (dr, other) = (mirror("dr", "User:[*a]", "active"), mirror("other", "User:[ab]", "active"));
-        assert_eq!(steps(&[Arc::clone(&dr), Arc::clone(&other)], "+* -a -b -c +c", "-d"), "abc|*|||");
-        assert_eq!(steps(&[other, dr], "", "-b"), "||||b", "dr would create it again");
-    }
-
-    #[test]
-    fn ranges_are_copied_but_invalid_hosts_are_not() {
-        let hosts = acls("-a -b").zip(["10.0.0.0/8", "localhost/8"]);
-        let source = hosts.map(|(acl, host)| Binding { host: host.into(), ..acl }).collect::<Vec<_>>();
-        let reach = Reach {
-            mirror: &mirror("dr", "User:.*", "active"),
-            members: &Members::new(),
-            others: &SortedSet::new(),
-            own: &SortedSet::new(),
-            opposite: &Opposite::default(),
-        };
-        let plan = plan(&reach, &[], source.iter().cloned(), acls(""));
-        assert_eq!(plan.new_denials, source[..1]);
-    }
-
-    /// Which of a grant and a denial on a resource are created, and which are deleted.
-    fn changes(kind: ResourceKind, name: &'static str, yields: bool) -> [usize; 4] {
-        let pattern_type = if name.ends_with('.') { PatternType::Prefixed } else { PatternType::Literal }.code();
-        let on = |text| {
-            acls(text).map(move |acl| Binding {
-                resource_type: kind.code(),
-                resource_name: name.into(),
-                pattern_type,
-                ..acl
-            })
-        };
-        let members =
-            ["t", "shop.a.1", "shop.b.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring)));
-        let opposite = &Opposite { topics: ["shop.c.1".into()].into(), prevails: yields, ..Opposite::default() };
-        let (members, others) = (&members.into(), &["shop.b.2".into()].into());
-        let own = &["shop.own".into()].into_iter().filter(|own: &Arc<str>| **own == *name).collect();
-        let reach = Reach { mirror: &mirror("dr", "User:.*", "active"), members, others, own, opposite };
-        let plan = plan(&reach, &[], on("+a -b"), on("+c -d"));
-        [plan.new_grants, plan.new_denials, plan.old_grants, plan.old_denials].map(|acls| acls.len())
-    }
-
-    #[test]
-    fn only_the_acls_of_owned_topics_change_and_shared_ones_flow_one_way() {
-        use ResourceKind::{Group, Topic};
-        const ALL: [usize; 4] = [1; 4];
-        const DENIAL: [usize; 4] = [0, 1, 0, 0];
-        const NONE: [usize; 4] = [0; 4];
-        for (kind, name, expected) in [
-            (Topic, "t", [ALL, ALL]),
-            (Topic, "own", [NONE, NONE]),
-            (Topic, "own.", [NONE, NONE]),
-            (Topic, "shop.later", [ALL, DENIAL]),
-            (Topic, "shop.own", [NONE, NONE]),
-            (Topic, "shop.a.", [ALL, ALL]),
-            (Topic, "shop.b.", [ALL, DENIAL]),
-            (Topic, "shop.c.", [NONE, NONE]),
-            (Topic, "shop.", [ALL, DENIAL]),
-            (Topic, "*", [ALL, DENIAL]),
-            (Group, "g", [ALL, NONE]),
-        ] {
-            assert_eq!([false, true].map(|yields| changes(kind, name, yields)), expected, "{name}");
-        }
-    }
-
-    #[test]
-    fn a_wide_grant_comes_with_the_denials_that_limit_it() {
-        let on = |text, name: &'static str| acls(text).map(move |acl| Binding { resource_name: name.into(), ..acl });
-        let members = [("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        let reach = Reach {
-            mirror: &mirror("dr", "User:[ab]", "active"),
-            members: &members,
-            others: &SortedSet::new(),
-            own: &SortedSet::new(),
-            opposite: &Opposite::default(),
-        };
-        for (granted, expected) in [("*", "-* -a"), ("t", "")] {
-            let plan = plan(&reach, &[], on("+a", granted).chain(on("-a -b -*", "secret")), acls(""));
-            assert_eq!(plan.new_denials, on(expected, "secret").collect::<Vec<_>>(), "{granted}");
-        }
-    }
-
-    #[test]
-    fn a_wide_denial_stays_while_it_applies_to_a_topic_of_this_cluster() {
-        let (mirror, opposite) = (&mirror("dr", "User:.*", "active"), &Opposite::default());
-        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        for (own, expected) in [(SortedSet::new(), [1, 1, 0]), (["own".into()].into(), [1, 0, 1])] {
-            let local = acls("+a -b").map(|acl| Binding { resource_name: "*".into(), ..acl });
-            let plan = plan(&Reach { mirror, members, others: &own, own: &own, opposite }, &[], acls(""), local);
-            assert_eq!([plan.old_grants, plan.old_denials, plan.kept_denials].map(|acls| acls.len()), expected);
-        }
-    }
-
-    #[test]
-    fn an_orphan_keeps_its_denials() {
-        let (mirror, opposite) = (&mirror("dr", "User:.*", "active"), &Opposite::default());
-        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        let reach = Reach { mirror, members, others: &SortedSet::new(), own: &["t".into()].into(), opposite };
-        let plan = plan(&reach, &[], acls(""), acls("+a -b"));
-        assert_eq!([plan.old_grants, plan.old_denials, plan.kept_denials].map(|acls| acls.len()), [1, 0, 1]);
-    }
-
-    #[test]
-    fn a_wide_grant_waits_for_a_denial_that_is_managed_here() {
-        let on = |text, name: &'static str| acls(text).map(move |acl| Binding { resource_name: name.into(), ..acl });
-        let (mirror, own) = (&mirror("dr", "User:.*", "active"), &SortedSet::from(["moved".into()]));
-        let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
-        let opposite = &Opposite { topics: own.clone(), ..Opposite::default() };
-        for (local, expected) in [("", [1, 1, 0]), ("-a", [2, 0, 0])] {
-            let source = on("+a +b", "*").chain(on("-a", "moved"));
-            let plan = plan(&Reach { mirror, members, others: own, own, opposite }, &[], source, on(local, "moved"));
-            assert_eq!([plan.new_grants, plan.withheld_grants, plan.new_denials].map(|acls| acls.len()), expected);
-        }
-    }
-
-    #[test]
-    fn two_mirrors_never_undo_each_other() {
-        let mirrors = |phase| [mirror("dr", "User:.*", "active"), mirror("other", "User:[ab]", phase)];
-        assert_eq!(steps(&mirrors("paused"), "+a +c", "+b -*"), "|c|||*ab");
-        assert_eq!(steps(&mirrors("stopped"), "+a +c", "+b -*"), "|ac|b|*|");
-    }
-}
+mod tests;

@@ -1,0 +1,134 @@
+//! ACLs as values, and how their patterns relate to each other.
+
+use std::{borrow::Cow, sync::Arc};
+
+use metadata::{
+    authorizer::{ANY, EVERYONE, Operation, PatternType, Permission, ResourceKind},
+    topic_name::{SCHEMAS, SUBJECT_ACL_PREFIX},
+};
+use protocol::{sorted::SortedSet, types::Str};
+
+/// An ACL without its ID.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Binding<'a> {
+    pub(super) resource_type: i8,
+    pub(super) resource_name: Str<'a>,
+    pub(super) pattern_type: i8,
+    pub(super) principal: Str<'a>,
+    pub(super) host: Str<'a>,
+    pub(super) operation: i8,
+    pub(super) permission_type: i8,
+}
+
+impl Binding<'_> {
+    pub(super) fn is_denial(&self) -> bool {
+        self.permission_type != Permission::Allow.code()
+    }
+
+    pub(super) fn denies_everyone(&self) -> bool {
+        self.is_denial() && self.principal == EVERYONE
+    }
+
+    pub(super) fn has_range(&self) -> bool {
+        self.host.to_text().contains('/')
+    }
+
+    pub(super) fn is_on_topics(&self) -> bool {
+        self.resource_type == ResourceKind::Topic.code()
+    }
+
+    /// Whether it is about subjects of the schema registry, which ACLs treat as topics.
+    pub(super) fn is_on_subjects(&self) -> bool {
+        self.is_on_topics() && self.resource_name.to_text().starts_with(SUBJECT_ACL_PREFIX)
+    }
+
+    /// The prefix of the names that it applies to, which is empty for a wildcard; `None` if it names one resource.
+    pub(super) fn prefix(&self) -> Option<Cow<'_, str>> {
+        let name = self.resource_name.to_text();
+        if self.pattern_type == PatternType::Prefixed.code() { Some(name) } else { (name == ANY).then(Cow::default) }
+    }
+
+    /// What all the names that it applies to begin with.
+    fn stem(&self) -> Cow<'_, str> {
+        self.prefix().unwrap_or_else(|| self.resource_name.to_text())
+    }
+
+    /// Its resources, as in `Topic shop.*`.
+    pub(super) fn pattern(&self) -> String {
+        let kind = ResourceKind::from_code(self.resource_type).map_or("Unknown", ResourceKind::word);
+        format!("{kind} {}{}", self.stem(), if self.prefix().is_some() { ANY } else { "" })
+    }
+
+    pub(super) fn applies_to_any(&self, topics: &SortedSet<Arc<str>>) -> bool {
+        if self.is_on_subjects() {
+            return topics.contains(SCHEMAS);
+        }
+        self.is_on_topics() && self.prefix().map_or_else(|| topics.contains(&*self.stem()), |it| covers(&it, topics))
+    }
+
+    /// Whether it applies to every resource that `other` applies to.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        self.resource_type == other.resource_type
+            && match self.prefix() {
+                Some(prefix) => other.stem().starts_with(&*prefix),
+                None => other.prefix().is_none() && self.resource_name == other.resource_name,
+            }
+    }
+
+    /// Whether it allows `operation`, if it is a grant.
+    fn allows(&self, operation: i8) -> bool {
+        let implies = || Some(Operation::from_code(self.operation)?.implies(Operation::from_code(operation)?));
+        [Operation::All.code(), operation].contains(&self.operation) || implies() == Some(true)
+    }
+
+    /// Whether this denial may override `grant` for some request. Hosts are assumed to overlap.
+    pub(super) fn limits(&self, grant: &Self) -> bool {
+        // A grant on a topic also applies to the topic's subjects.
+        let shares_resource =
+            self.includes(grant) || grant.includes(self) || self.is_on_subjects() && grant.is_on_topics();
+        shares_resource
+            && (self.principal == grant.principal || self.principal == EVERYONE || grant.principal == EVERYONE)
+            && (self.operation == Operation::All.code() || grant.allows(self.operation))
+    }
+
+    /// Whether this grant allows every request in which `denial` overrides `grant`.
+    pub(super) fn allows_overlap(&self, denial: &Self, grant: &Self) -> bool {
+        let operation = if denial.operation == Operation::All.code() { grant.operation } else { denial.operation };
+        self.allows(operation)
+            && (self.includes(denial) && !denial.is_on_subjects() || self.includes(grant))
+            && [&denial.principal, &grant.principal, &EVERYONE.into()].contains(&&self.principal)
+            && [&denial.host, &grant.host, &ANY.into()].contains(&&self.host)
+    }
+}
+
+pub(super) fn covers(prefix: &str, topics: &SortedSet<Arc<str>>) -> bool {
+    topics.range(Arc::from(prefix)..).next().is_some_and(|topic| topic.starts_with(prefix))
+}
+
+/// Finds ACLs by their resources, so that a round does not compare every ACL with every other.
+pub(super) struct Index<'b, 'a>(Vec<(i8, Cow<'b, str>, &'b Binding<'a>)>);
+
+impl<'b, 'a> Index<'b, 'a> {
+    pub(super) fn new(acls: impl IntoIterator<Item = &'b Binding<'a>>) -> Self {
+        let mut entries = Vec::from_iter(acls.into_iter().map(|acl| (acl.resource_type, acl.stem(), acl)));
+        entries.sort();
+        Self(entries)
+    }
+
+    /// The ACLs that share a resource with `acl`. The denial of a subject may override those of any topic.
+    pub(super) fn overlapping(&self, acl: &Binding<'a>) -> Vec<&'b Binding<'a>> {
+        let (kind, stem) = (acl.resource_type, acl.stem());
+        let from = |stem: &str| {
+            let entries = &self.0[self.0.partition_point(|(it, name, _)| (*it, &**name) < (kind, stem))..];
+            entries.iter().take_while(|(it, ..)| *it == kind)
+        };
+        if acl.is_on_subjects() && acl.is_denial() {
+            return from("").map(|entry| entry.2).collect();
+        }
+        let shorter = stem.char_indices().map(|(end, _)| &stem[..end]);
+        let shorter = shorter.flat_map(|part| from(part).take_while(move |(_, name, _)| name == part));
+        let is_wide = acl.prefix().is_some();
+        let others = from(&stem).take_while(|(_, name, _)| *name == stem || is_wide && name.starts_with(&*stem));
+        shorter.chain(others).map(|entry| entry.2).filter(|it| it.includes(acl) || acl.includes(it)).collect()
+    }
+}
