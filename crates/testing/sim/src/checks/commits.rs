@@ -16,7 +16,7 @@ impl World {
     /// Adds what an open replica has committed, trimmed or truncated since the last call.
     pub(super) fn follow(&mut self, host: usize, log: usize, partition: &Partition) -> Result<(), String> {
         let (committed, epoch) = (&mut self.history.ledger.logs[log], partition.leader_epoch());
-        committed.leader_epochs.insert(self.nodes[host], epoch);
+        let previous_epoch = committed.leader_epochs.insert(self.nodes[host], epoch);
         let leads = partition.check_leader(LeaderEpoch::NONE).is_ok();
         if leads && committed.last_leader_epoch < Some(epoch) {
             (committed.last_leader_epoch, committed.last_leader) = (Some(epoch), host);
@@ -28,7 +28,14 @@ impl World {
         let committed = &self.history.ledger.logs[log];
         // After a clean election, the replaced leader can only commit records that its successor has.
         let is_clean = !committed.allows_unclean_elections && !committed.is_being_truncated();
-        if !committed.may_be_truncated() || leads && (is_clean || committed.last_leader_epoch == Some(epoch)) {
+        let may_commit = if leads {
+            is_clean || committed.last_leader_epoch == Some(epoch)
+        } else {
+            // One step can apply a smaller ISR, which commits records, and then the next leader.
+            let has_resigned = previous_epoch == committed.last_leader_epoch && previous_epoch < Some(epoch);
+            has_resigned && committed.last_leader == host && !committed.is_being_truncated()
+        };
+        if !committed.may_be_truncated() || may_commit {
             self.follow_commits(host, log, partition)?;
         }
         let committed = &mut self.history.ledger.logs[log];

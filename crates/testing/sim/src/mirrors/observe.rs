@@ -132,9 +132,11 @@ impl Regions {
 
     fn observe_log(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
         let world = &self.clusters[side].world;
-        let Some(leader) = world.hosts[host].led(partition) else { return Ok(()) };
         // Reading such a log through its node would show it the corruption, and miss the remote segments.
         let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
+        let Some(leader) = world.hosts[host].led(partition) else {
+            return self.observe_resigned(side, host, partition);
+        };
         // The committed records are those of the newest leader, and only fit its log start.
         let is_replaced = committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch()));
         if is_replaced {
@@ -161,6 +163,19 @@ impl Regions {
         let Term { id: (epoch, _), start, high_watermark, end, .. } = term;
         let line = format_args!("host {host} leads {TOPIC}-{partition} in {epoch}: {start}..{high_watermark}..{end}");
         self.note(side, line);
+        self.ledger.update(term, from, &stored)
+    }
+
+    /// Adds the records that the last leader committed in the step in which it resigned.
+    fn observe_resigned(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
+        let (world, known) = (&self.clusters[side].world, self.ledger.log(side, partition));
+        let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
+        let Some(log) = committed.filter(|log| log.last_leader == host && log.end() > known.end) else { return Ok(()) };
+        let Some(epoch) = log.last_leader_epoch else { return Ok(()) };
+        let (id, end) = ((epoch, world.hosts[host].life), log.end());
+        let term = Term { side, partition, host, id, start: known.start, high_watermark: end, end };
+        let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
+        let stored = self.read_committed(log, from)?;
         self.ledger.update(term, from, &stored)
     }
 
