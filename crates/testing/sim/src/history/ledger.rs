@@ -354,7 +354,8 @@ impl CommittedLog {
         if batch.record_count == 0 || is_new_marker {
             return Ok(Vec::new());
         }
-        if known.batch.offsets != offsets {
+        // A mirror may have been truncated in the middle of the batch.
+        if known.batch.offsets != offsets || offsets.end > self.end() {
             return altered("wrong offsets");
         }
         if known.batch.epoch != batch.partition_leader_epoch {
