@@ -174,6 +174,11 @@ impl ShareConsumer {
                     let newest = cx.history.ledger.logs[self.log].leader_epochs.values().max().copied();
                     cx.history.shares.finished(finished, newest.unwrap_or(LeaderEpoch::NONE), cx.now.mono);
                 }
+                if !finished.is_empty() || !data.acquired_records.is_empty() {
+                    let (name, code, acquired) =
+                        (self.links.name(), data.acknowledge_error_code, &data.acquired_records);
+                    cx.note(format_args!("{name} finishes {finished:?} with {code:?}, and gets {acquired:?}"));
+                }
                 self.process(data, *sent, cx)?;
                 Ok(data.error_code)
             }
