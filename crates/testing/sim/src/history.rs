@@ -115,6 +115,9 @@ pub(crate) struct History {
     pub(crate) a_disk_was_full: bool,
     /// Whether a replica ever lost the end of its log, so that it may have been offline while it led.
     pub(crate) a_log_lost_its_end: bool,
+    /// Whether a power cut may have kept a replica's deletion out of the manifest. If the replica is assigned again
+    /// before the node starts, it cannot be told from a lost directory, and stays offline until its leader confirms.
+    pub(crate) a_deletion_was_cut_short: bool,
     /// Whether a full disk has ever had no reserve left either, so that commits may have been refused.
     pub(crate) a_reserve_ran_out: bool,
     /// Whether a node has ever been paused, so that requests may have timed out.
@@ -203,6 +206,7 @@ impl History {
                 self.a_disk_failed
                     || self.a_disk_was_full
                     || self.a_log_lost_its_end
+                    || self.a_deletion_was_cut_short
                     || self.ledger.was_corrupted
                     || self.the_store_failed
                     || self.files_are_scarce

@@ -10,6 +10,7 @@ use broker::node::CloseError;
 use protocol::{sorted::SortedMap, types::Offset};
 
 use crate::{
+    host::Host,
     outcome::{Check, Checked, Violation},
     plan::{Death, RESTART},
     wires::{End, WIRE_NS},
@@ -149,6 +150,12 @@ impl World {
         self.count_copies(host);
         self.follow_last_retention(host);
         self.hosts[host].die(death);
+        if death == Death::PowerCut && self.is_cluster() {
+            let Host { disk, config, .. } = &self.hosts[host];
+            let mut names = config.log_dirs.iter().flat_map(|root| disk.names(root.as_ref()));
+            let is_in_ledger = |name: &str| self.history.ledger.logs.iter().any(|log| name.starts_with(&log.dir_name));
+            self.history.a_deletion_was_cut_short |= names.any(|name| name.ends_with("-delete") && is_in_ledger(&name));
+        }
         self.checks.forget(host);
         self.forget_links(host);
         self.late.retain(|event| !matches!(event, Event::Work { host: at, .. } if *at == host));

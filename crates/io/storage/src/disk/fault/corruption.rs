@@ -42,6 +42,16 @@ impl FaultDisk {
         Some(dir.names().iter().filter_map(view).collect())
     }
 
+    /// The names of the files and directories in a directory; none if it is missing.
+    #[must_use]
+    pub fn names(&self, dir: &Path) -> Vec<Arc<str>> {
+        let state = self.0.lock();
+        match state.find(dir).and_then(|inode| state.inodes.get(&inode)) {
+            Some(Inode::Dir(dir)) => dir.names().keys().cloned().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// What a file contains after a power cut that loses all unsynced changes.
     #[must_use]
     pub fn synced_content(&self, path: &Path) -> Option<Vec<u8>> {
