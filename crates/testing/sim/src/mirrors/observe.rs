@@ -166,17 +166,24 @@ impl Regions {
         self.ledger.update(term, from, &stored)
     }
 
-    /// Adds the records that the last leader committed in the step in which it resigned.
+    /// Adds the records that the last leader committed in the step in which it resigned, or paused for a truncation.
     fn observe_resigned(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
         let (world, known) = (&self.clusters[side].world, self.ledger.log(side, partition));
+        let id = self.ledger.newest_term_of(side, partition, host).filter(|(_, life)| *life == world.hosts[host].life);
+        let Some((id, replica)) = id.zip(world.hosts[host].replica(partition)) else { return Ok(()) };
         let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
-        let Some(log) = committed.filter(|log| log.last_leader == host && log.end() > known.end) else { return Ok(()) };
-        let Some(epoch) = log.last_leader_epoch else { return Ok(()) };
-        let (id, end) = ((epoch, world.hosts[host].life), log.end());
+        let (from, end) = (known.end, committed.map_or(replica.high_watermark().0, CommittedLog::end));
         let term = Term { side, partition, host, id, start: known.start, high_watermark: end, end };
-        let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
-        let stored = self.read_committed(log, from)?;
-        self.ledger.update(term, from, &stored)
+        if end <= from {
+            return Ok(());
+        }
+        match committed.map_or_else(|| self.read(&replica, from), |log| self.read_committed(log, from)) {
+            Ok(stored) => return self.ledger.update(term, from, &stored),
+            // It serves no reader until it has truncated its log.
+            Err(_) if committed.is_none() => self.ledger.note_unreadable(term),
+            Err(problem) => return Err(problem),
+        }
+        Ok(())
     }
 
     fn read(&self, leader: &Partition, from: i64) -> Result<Vec<Stored>, String> {

@@ -30,6 +30,17 @@ pub(in crate::mirrors) struct Log {
 }
 
 impl Ledger {
+    /// The ID of the newest term, if `host` is its leader.
+    pub(in crate::mirrors) fn newest_term_of(
+        &self,
+        side: Side,
+        partition: usize,
+        host: usize,
+    ) -> Option<(LeaderEpoch, u64)> {
+        let replicas = &self.partitions[partition].sides[side];
+        replicas.current.term.filter(|term| replicas.logs.get(&host).is_some_and(|log| log.term == Some(*term)))
+    }
+
     /// The offset from which [`update`](Self::update) needs the leader's records; `None` if nothing has changed.
     pub(in crate::mirrors) fn wanted_from(&self, term: Term) -> Option<i64> {
         match self.partitions[term.partition].sides[term.side].logs.get(&term.host) {
