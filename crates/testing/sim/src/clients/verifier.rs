@@ -199,10 +199,24 @@ impl Verifier {
     }
 }
 
-fn check(log: usize, request: Request, body: &[u8], history: &History) -> Result<(), String> {
+fn check(log: usize, request: Request, from: BrokerId, body: &[u8], history: &History) -> Result<(), String> {
+    let committed = &history.ledger.logs[log];
+    // A broker that is cut off cannot know that a newer leader has deleted expired remote segments.
+    let is_outdated = committed.leader_epochs.get(&from).copied() < committed.last_leader_epoch;
+    let misses_segment = |code: Option<ErrorCode>| {
+        code == Some(ErrorCode::KAFKA_STORAGE_ERROR) && history.has_tiers && committed.trim_requested > 0 && is_outdated
+    };
     match request {
-        Request::Read(fetch) => fetch.check(&read::<FetchRequest<'_>>(body, FETCH)?, log, history).map(drop),
-        Request::Lookup(lookup) => lookup.check(&read::<ListOffsetsRequest<'_>>(body, LIST_OFFSETS)?, log, history),
+        Request::Read(fetch) => {
+            let response = read::<FetchRequest<'_>>(body, FETCH)?;
+            let code = response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).next();
+            if misses_segment(code) { Ok(()) } else { fetch.check(&response, log, history).map(drop) }
+        }
+        Request::Lookup(lookup) => {
+            let response = read::<ListOffsetsRequest<'_>>(body, LIST_OFFSETS)?;
+            let code = response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).next();
+            if misses_segment(code) { Ok(()) } else { lookup.check(&response, log, history) }
+        }
     }
 }
 
@@ -213,7 +227,7 @@ impl Client for Verifier {
 
     fn on(&mut self, input: Input, cx: &mut Cx<'_>) {
         if let Heard::Answer(from, (log, request), body) = self.links.on(input, cx) {
-            if let Err(problem) = check(log, request, &body, cx.history) {
+            if let Err(problem) = check(log, request, from, &body, cx.history) {
                 let name = &cx.history.ledger.logs[log].dir_name;
                 cx.history.fail(Check::Reads, format!("{name} on broker {from}: {problem}"));
             }
