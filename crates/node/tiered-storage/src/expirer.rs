@@ -20,7 +20,7 @@ use std::{
 use protocol::{
     bugs,
     sorted::{SortedMap, SortedSet},
-    types::{Monotonic, Now, Uuid},
+    types::{Monotonic, Now, Timestamp, Uuid},
 };
 use replica_manager::{DataDir, Partition, ReplicaManager, RetentionView};
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
@@ -196,7 +196,7 @@ impl RemoteLogManager {
         expirer.turns.failing.retain(|key| unneeded.contains(key));
         if expirer.trims_at <= now.mono {
             expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
-            self.trim(replicas);
+            self.trim(replicas, Timestamp(now.wall.0 - TRIM_EVERY_MS as i64));
             let cache = &mut *self.segment_metadata.lock();
             let mut deleted = std::mem::take(&mut cache.deleted);
             // A leader may still announce a copy shortly after its topic was deleted.

@@ -204,7 +204,8 @@ impl RemoteLogManager {
     }
 
     /// Deletes the records of the metadata topic that are only about copies that are gone, where this node leads it.
-    pub(crate) fn trim(&self, replicas: &ReplicaManager) {
+    /// See [`Copies::listed_from`](replication::remote_log::Copies::listed_from) for `settled`.
+    pub(crate) fn trim(&self, replicas: &ReplicaManager, settled: Timestamp) {
         let (topic_id, mut needed) = {
             let progress = self.progress.lock();
             (progress.topic_id, progress.parts.iter().map(|part| part.next).collect::<Vec<_>>())
@@ -214,7 +215,7 @@ impl RemoteLogManager {
             let count = i32::try_from(needed.len()).unwrap_or(i32::MAX);
             for (key, copies) in &cache.copies {
                 if let Some(needed) = needed.get_mut(metadata_partition(*key, count) as usize) {
-                    *needed = copies.listed_from().map_or(*needed, |listed| listed.min(*needed));
+                    *needed = copies.listed_from(settled).map_or(*needed, |listed| listed.min(*needed));
                 }
             }
             for (needed, is_loaded) in needed.iter_mut().zip(&cache.loaded) {

@@ -326,6 +326,8 @@ pub struct Copies {
     longest: i64,
     /// The end of the last complete copy that was deleted.
     deleted: Offset,
+    /// The metadata record that began that copy, and when its deletion began.
+    last_deletion: Option<(Offset, Timestamp)>,
     /// The copies that may have markers of aborted transactions. Most have none.
     with_aborted: SortedSet<(Offset, Uuid)>,
     /// The copies that this node did not find in the store when it last looked.
@@ -352,14 +354,16 @@ impl Copies {
                 true
             }
             Record::Changed { id, to, at } => {
-                let Some((start, _)) = self.starts.get(&id).copied() else { return false };
+                let Some((start, began)) = self.starts.get(&id).copied() else { return false };
                 let Some(copy) = self.copies.get_mut(&(start, id)) else { return false };
                 match (copy.state, to) {
                     // It may dispute what other copies have served.
                     (State::Copying, Some(State::Copied)) => self.whole.0.end = self.whole.0.end.min(start),
                     (State::Copying, Some(State::Deleting)) => {}
                     (State::Copied, Some(State::Deleting)) => {
-                        self.deleted = self.deleted.max(copy.offsets.end);
+                        if copy.offsets.end > self.deleted {
+                            (self.deleted, self.last_deletion) = (copy.offsets.end, Some((began, at)));
+                        }
                         self.whole.0.start = self.whole.0.start.max(copy.offsets.end);
                     }
                     (State::Deleting, None) => {
@@ -466,9 +470,13 @@ impl Copies {
     }
 
     /// The first record of `__remote_log_metadata` that is still needed.
+    ///
+    /// That includes the last deleted copy, if it was deleted after `settled`. Until the followers have saved the new
+    /// log start offset, only its records tell a new leader that these offsets have expired and are not lost.
     #[must_use]
-    pub fn listed_from(&self) -> Option<Offset> {
-        self.starts.values().map(|(_, listed)| *listed).min()
+    pub fn listed_from(&self, settled: Timestamp) -> Option<Offset> {
+        let deleted = self.last_deletion.filter(|(_, at)| *at > settled).map(|(listed, _)| listed);
+        self.starts.values().map(|(_, listed)| *listed).chain(deleted).min()
     }
 
     /// The copy that has the record at `offset` of a log with these epochs. Of several, the one that reaches furthest.

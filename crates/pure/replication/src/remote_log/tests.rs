@@ -57,6 +57,19 @@ fn a_gap_is_found_whatever_was_asked_before() {
 }
 
 #[test]
+fn the_records_of_the_last_deleted_copy_stay_until_its_deletion_has_settled() {
+    let mut copies = Copies::default();
+    for (id, start) in [(1, 0), (2, 10), (3, 20)] {
+        assert!(copies.replay(Record::Began(copy(id, start..start + 10, &[(0, start)])), Offset(id.into())));
+        assert!(replay(&mut copies, change(id, Some(State::Copied))));
+    }
+    for (id, to) in [(2, Some(State::Deleting)), (1, Some(State::Deleting)), (1, None), (2, None)] {
+        assert!(replay(&mut copies, change(id, to)));
+    }
+    assert_eq!([NOW.0 - 1, NOW.0].map(|at| copies.listed_from(Timestamp(at))), [Some(Offset(2)), Some(Offset(3))]);
+}
+
+#[test]
 fn a_copy_counts_from_its_completion_until_its_deletion_begins() {
     let mut copies = Copies::default();
     assert!(!replay(&mut copies, change(1, Some(State::Copied))), "nobody began it");
