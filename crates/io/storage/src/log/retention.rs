@@ -16,7 +16,7 @@ use protocol::{
     types::{Offset, Timestamp, Uuid},
 };
 
-use super::{AppendError, DiskError, Log, RetiredSegments, TruncateError};
+use super::{AppendError, DiskError, Log, RetiredSegments, TruncateError, snapshots::Holes};
 use crate::{
     checkpoint::Checkpoint,
     disk::{pass_missing, wait_in_shortage},
@@ -176,6 +176,7 @@ impl Log {
             .finish()
             .and_then(|()| self.check_snapshot(first))
             .map_err(|error| self.shared.to_append_error(&error))?;
+        let holes = Holes::of(self);
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);
@@ -185,7 +186,7 @@ impl Log {
         reasons.truncate(count);
         reasons.sort_unstable();
         reasons.dedup();
-        Ok(Some(self.retire_files(bases, is_tiered.then_some(first), reasons)))
+        Ok(Some(self.retire_files(bases, is_tiered.then_some(first), holes, reasons)))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for

@@ -20,7 +20,10 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 
-use super::{DiskError, Log, RetentionReason, snapshots};
+use super::{
+    DiskError, Log, RetentionReason,
+    snapshots::{self, Holes},
+};
 use crate::{
     checkpoint::Checkpoint,
     disk::{Disk, pass_missing, wait_in_shortage},
@@ -49,6 +52,7 @@ struct Files {
     tiered_from: Option<(TopicPartition, Offset)>,
     /// Whether the snapshot there has to come from the remote store, and must not be rebuilt from these files.
     lacks_snapshot: bool,
+    holes: Holes,
     /// The list that has to change first, and the first segment that is left. A swap changes the list itself.
     list: Option<(Arc<SegmentList>, Offset)>,
     /// Whether they are renamed, or must not be any more. It is locked during the rename.
@@ -86,12 +90,14 @@ impl Log {
         &mut self,
         bases: Vec<Offset>,
         tiered_from: Option<Offset>,
+        holes: Holes,
         reasons: Vec<RetentionReason>,
     ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
         let tiered_from = tiered_from.map(|first| (self.partition.clone(), first));
         let list = self.segments.first().map(|first| (Arc::clone(&self.list), first.base));
-        let files = Arc::new(Files { tiered_from, lacks_snapshot: self.missing_snapshot().is_some(), list, ..files });
+        let files =
+            Arc::new(Files { tiered_from, lacks_snapshot: self.missing_snapshot().is_some(), holes, list, ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
         RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms, reasons }
     }
@@ -144,7 +150,16 @@ impl RetiredSegments {
 
 impl Files {
     fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>) -> Self {
-        Self { shared, dir, bases, tiered_from: None, lacks_snapshot: false, list: None, is_settled: Mutex::new(false) }
+        Self {
+            shared,
+            dir,
+            bases,
+            tiered_from: None,
+            lacks_snapshot: false,
+            holes: Holes::default(),
+            list: None,
+            is_settled: Mutex::new(false),
+        }
     }
 
     fn rename(&self) -> Result<(), DiskError> {
@@ -158,7 +173,7 @@ impl Files {
             // Segments that cannot be read have to go, too.
             if !self.lacks_snapshot
                 && snapshots::read(&self.shared, &self.dir, *first).is_ok_and(|snapshot| snapshot.is_none())
-                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, *first)
+                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, *first, &self.holes)
             {
                 snapshots::save(&self.shared, &self.dir, *first, &snapshot)?;
             }

@@ -3,11 +3,14 @@
 //! Once the first records of a transaction are only in the remote store, the snapshot alone says where it began. So a
 //! tiered log needs one for each copy, and for its first segment on the disk.
 
-use std::path::Path;
+use std::{io, path::Path};
 
-use protocol::{records::RecordBatch, types::Offset};
+use protocol::{
+    records::RecordBatch,
+    types::{Offset, OffsetRange},
+};
 
-use super::{DiskError, recovery::SMALL_FILE_MAX};
+use super::{DiskError, Log, recovery::SMALL_FILE_MAX};
 use crate::{
     disk::{Open, pass_missing, read_file, replace_file, temporary_path},
     names::{FileName, Kind, parse_file_name},
@@ -17,6 +20,7 @@ use crate::{
         anchors::{Anchors, Layout},
         chain::{Chain, Cursor, Expected, Hole, Link},
     },
+    segment::Segment,
     shared::Shared,
     txn_index::AbortedTxn,
 };
@@ -65,8 +69,25 @@ pub(super) fn read(shared: &Shared, dir: &Path, base: Offset) -> Result<Option<V
     }
 }
 
+/// What a log knows about its holes, for a [`rebuild`] without its lock. The files cannot tell a missing end from a gap.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Holes {
+    /// Holes below it are never repaired.
+    log_start: Offset,
+    offsets: Vec<OffsetRange>,
+}
+
+impl Holes {
+    pub(super) fn of(log: &Log) -> Self {
+        let holes = log.segments.iter().filter(|segment| segment.is_damaged()).flat_map(Segment::holes);
+        Self { log_start: log.start, offsets: holes.map(|hole| hole.offsets).collect() }
+    }
+}
+
 /// The snapshot for the segment that begins at `base`, from an earlier one and the segments in between.
-pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset) -> Result<Vec<u8>, DiskError> {
+///
+/// Fails if those have a hole. It may hide a marker, and the producer's next marker would then decide that transaction.
+pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset, known: &Holes) -> Result<Vec<u8>, DiskError> {
     let disk = &*shared.disk;
     // The log may have been cut since the caller saw this segment.
     disk.size(&Kind::Log.path(dir, base))?;
@@ -86,11 +107,17 @@ pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset) -> Result<Vec<u
             break;
         }
     }
+    let mut holes = known.offsets.clone();
     for &[base, next] in offsets(Kind::Log).array_windows().filter(|[_, next]| *next > from) {
         let file = disk.open(&Kind::Log.path(dir, base), Open::Existing)?;
         let known = Expected { checked_from: Expected::HEADERS_ONLY, ..Expected::sealed(base..next, true) };
         let (start, anchors) = (Cursor { position: 0, next: base }, Anchors::none(Layout::Unknown));
-        replay(Chain::new(&*file, start, file.size()?, known, anchors), from, &mut producers, drop)?;
+        let chain = Chain::new(&*file, start, file.size()?, known, anchors);
+        replay(chain, from, &mut producers, |hole| holes.push(hole.offsets))?;
+    }
+    if holes.iter().any(|hole| hole.start < base && hole.end > from.max(known.log_start)) {
+        let reason = io::Error::other("it cannot be rebuilt until earlier records are repaired");
+        return Err(DiskError::new("read", &Kind::Snapshot.path(dir, base), reason));
     }
     Ok(producers.to_snapshot())
 }

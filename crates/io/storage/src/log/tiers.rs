@@ -15,7 +15,11 @@ use std::{path::PathBuf, sync::Arc};
 
 use protocol::types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp};
 
-use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX, snapshots};
+use super::{
+    AppendError, DiskError, Log, ReadError, ScrubCursor,
+    recovery::SMALL_FILE_MAX,
+    snapshots::{self, Holes},
+};
 use crate::{
     Reference,
     checkpoint::Checkpoint,
@@ -53,6 +57,7 @@ pub struct SealedSegment {
     digest: Option<u64>,
     /// What `.txnindex` should have.
     txn_index: Vec<u8>,
+    holes: Holes,
 }
 
 /// Why a sealed segment cannot be copied. The later ones wait behind it.
@@ -172,7 +177,7 @@ impl SealedSegment {
         if let Some(snapshot) = self.read(Kind::Snapshot, end)?.filter(is_whole) {
             return Ok(snapshot);
         }
-        let snapshot = snapshots::rebuild(&self.shared, &self.dir, end)?;
+        let snapshot = snapshots::rebuild(&self.shared, &self.dir, end, &self.holes)?;
         // The next copy begins with it.
         snapshots::save(&self.shared, &self.dir, end, &snapshot)?;
         Ok(snapshot)
@@ -418,6 +423,17 @@ impl Log {
         let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
         let epoch_check = self.epoch_check(&info.offsets);
         let digest = segment.checksums().and_then(|checksums| checksums.digest);
-        Ok(Some(SealedSegment { shared, dir, epoch_check, digest, info, epochs, file, cursor, txn_index }))
+        Ok(Some(SealedSegment {
+            shared,
+            dir,
+            epoch_check,
+            digest,
+            info,
+            epochs,
+            file,
+            cursor,
+            txn_index,
+            holes: Holes::of(self),
+        }))
     }
 }

@@ -703,6 +703,34 @@ fn a_tiered_log_waits_for_its_first_snapshot_before_it_lists_remote_transactions
 }
 
 #[test]
+fn the_first_snapshot_is_not_rebuilt_from_segments_that_lack_a_marker() {
+    for is_known in [true, false] {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(tiers::tiered());
+        let commit = marker(1, ControlRecordType::Commit);
+        for batch in [&transactional(1, 0), &commit, &marker(1, ControlRecordType::Abort), &batch(1)] {
+            append(&mut log, batch).unwrap();
+        }
+        sync(&mut log, SyncScope::Checkpoint);
+        let segment = node.path("00000000000000000001.log");
+        if is_known {
+            disk.cut_off(&segment, 0);
+            scrub_all(&log);
+        } else {
+            disk.flip_bit(&segment, commit.len() - 1, 0);
+        }
+        // As in a segment that a repair has split.
+        unlink(&node, |name| name == "00000000000000000002.snapshot");
+        log.set_copied(Offset(2));
+        log.set_found(Offset(2));
+        log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+        log.check_snapshot(Offset(2)).unwrap();
+        assert_eq!((log.local_start(), log.missing_snapshot()), (Offset(2), Some(Offset(2))), "{is_known}");
+    }
+}
+
+#[test]
 fn a_deferred_scan_keeps_the_transactions_that_are_aborted_meanwhile() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(LogConfig::default());
