@@ -44,16 +44,16 @@ pub(crate) fn handle(
             resource_name: resource.resource_name.clone().into_owned(),
             ..DescribeConfigsResult::default()
         };
+        let names = resource.configuration_keys.as_deref().filter(|names| !names.is_empty());
+        let names = names.map(|names| names.iter().map(Str::as_bytes).collect::<SortedSet<_>>());
+        let is_wanted = |name: &str| names.as_ref().is_none_or(|names| names.contains(name.as_bytes()));
         let entries = if has_room {
-            entries(node, cx, resource, sections)
+            entries(node, cx, resource, sections, is_wanted)
         } else {
             Err((ErrorCode::INVALID_REQUEST, ResponseBudget::EXHAUSTED_MESSAGE))
         };
         match entries {
             Ok(entries) => {
-                let names = resource.configuration_keys.as_deref().filter(|names| !names.is_empty());
-                let names = names.map(|names| names.iter().map(Str::as_bytes).collect::<SortedSet<_>>());
-                let is_wanted = |name: &str| names.as_ref().is_none_or(|names| names.contains(name.as_bytes()));
                 let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
                 if resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty() {
@@ -77,11 +77,13 @@ fn refused(cx: &RequestContext<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
     (!cx.authorize(Operation::DescribeConfigs, resource)).then_some(code)
 }
 
+/// May include more entries than are wanted.
 fn entries(
     node: &Node,
     cx: &RequestContext<'_>,
     resource: &DescribeConfigsResource<'_>,
     sections: Sections,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<describe::Entry>, (ErrorCode, &'static str)> {
     if !node.metadata_cache.is_loaded() {
         return Err(super::NOT_LOADED);
@@ -113,7 +115,7 @@ fn entries(
             if image.topics.by_name(&name).is_none() {
                 return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ""));
             }
-            Ok(describe::describe_topic(layers, &overrides(kind)))
+            Ok(describe::describe_topic_where(layers, &overrides(kind), is_wanted))
         }
         Some(kind @ ResourceType::Broker) if name.is_empty() => {
             Ok(describe::describe_cluster_default(&overrides(kind)))

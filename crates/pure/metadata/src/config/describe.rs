@@ -88,7 +88,16 @@ impl Source {
 
 /// The configs of a topic with these overrides.
 pub fn describe_topic(broker: BrokerLayers<'_>, overrides: &Overrides) -> Vec<Entry> {
-    describe_on_broker(ResourceType::Topic, Source::Topic, broker, overrides)
+    describe_topic_where(broker, overrides, |_| true)
+}
+
+/// Only those whose name `is_wanted`. Health checks request a few configs of every topic.
+pub fn describe_topic_where(
+    broker: BrokerLayers<'_>,
+    overrides: &Overrides,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<Entry> {
+    describe_on_broker(ResourceType::Topic, Source::Topic, broker, overrides, is_wanted)
 }
 
 /// The configs of a new topic, as CreateTopics returns them. Their source is the layer in which one of their broker
@@ -108,7 +117,7 @@ pub fn describe_new_topic(broker: BrokerLayers<'_>, overrides: &Overrides) -> Ve
 
 /// The configs of a group with these overrides.
 pub fn describe_group(broker: BrokerLayers<'_>, overrides: &Overrides) -> Vec<Entry> {
-    describe_on_broker(ResourceType::Group, Source::Group, broker, overrides)
+    describe_on_broker(ResourceType::Group, Source::Group, broker, overrides, |_| true)
 }
 
 /// The configs of a client metrics subscription with these overrides.
@@ -131,6 +140,7 @@ fn describe_on_broker(
     source: Source,
     broker: BrokerLayers<'_>,
     overrides: &Overrides,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Vec<Entry> {
     let entry = |def: &&'static ConfigDef| {
         let value = broker.effective(def, overrides).map(|value| value.to_string());
@@ -147,7 +157,7 @@ fn describe_on_broker(
     };
     let of_name = overrides.keys().filter_map(|name| table::find(resource, name));
     let internal: Vec<_> = of_name.filter(|def| def.origin == Origin::Internal).collect();
-    table::described(resource).iter().chain(&internal).map(entry).collect()
+    table::described(resource).iter().chain(&internal).filter(|def| is_wanted(def.name)).map(entry).collect()
 }
 
 fn own_default(def: &ConfigDef) -> Option<SynonymValue> {
