@@ -81,20 +81,47 @@ impl Binding<'_> {
         [Operation::All.code(), operation].contains(&self.operation) || implies() == Some(true)
     }
 
+    fn shares_principal(&self, other: &Self) -> bool {
+        self.principal == other.principal || self.principal == EVERYONE || other.principal == EVERYONE
+    }
+
+    /// The stem of its topics, or of its subjects without their context.
+    fn unqualified(&self) -> String {
+        let stem = self.stem();
+        let Some(subject) = stem.strip_prefix(SUBJECT_ACL_PREFIX) else { return stem.into_owned() };
+        subject.strip_prefix(':').map_or(subject, |it| it.split_once(':').map_or("", |(_, name)| name)).to_owned()
+    }
+
+    /// Whether `grant` reaches one of its subjects: through the registry's topic, the subject's topic or the subject.
+    fn has_subject_of(&self, grant: &Self) -> bool {
+        if !self.is_on_subjects() || !grant.is_on_topics() {
+            return false;
+        }
+        let (subject, granted, is_wide) = (self.unqualified(), grant.unqualified(), grant.prefix().is_some());
+        grant.prefix().map_or(grant.resource_name == SCHEMAS, |prefix| SCHEMAS.starts_with(&*prefix))
+            || subject.strip_prefix(&granted).is_some_and(|rest| is_wide || rest.is_empty() || rest.starts_with('-'))
+            || self.prefix().is_some() && granted.starts_with(&subject)
+    }
+
     /// Whether this denial may override `grant` for some request. Hosts are assumed to overlap.
     pub(super) fn limits(&self, grant: &Self) -> bool {
-        // A grant on a topic also applies to the topic's subjects.
-        let shares_resource =
-            self.includes(grant) || grant.includes(self) || self.is_on_subjects() && grant.is_on_topics();
-        shares_resource
-            && (self.principal == grant.principal || self.principal == EVERYONE || grant.principal == EVERYONE)
+        (self.includes(grant) || grant.includes(self) || self.has_subject_of(grant))
+            && self.shares_principal(grant)
             && (self.operation == Operation::All.code() || grant.allows(self.operation))
+    }
+
+    /// Whether one request may match both denials.
+    pub(super) fn meets(&self, other: &Self) -> bool {
+        let has_subjects = self.is_on_subjects() || other.is_on_subjects();
+        self.shares_principal(other) && (self.includes(other) || other.includes(self) || has_subjects)
     }
 
     /// Whether this grant allows every request in which `denial` overrides `grant`.
     pub(super) fn allows_overlap(&self, denial: &Self, grant: &Self) -> bool {
         let operation = if denial.operation == Operation::All.code() { grant.operation } else { denial.operation };
+        // A wildcard does not grant a subject by itself.
         self.allows(operation)
+            && (self.is_on_subjects() || !grant.is_on_subjects())
             && (self.includes(denial) && !denial.is_on_subjects() || self.includes(grant))
             && [&denial.principal, &grant.principal, &EVERYONE.into()].contains(&&self.principal)
             && [&denial.host, &grant.host, &ANY.into()].contains(&&self.host)
@@ -115,7 +142,7 @@ impl<'b, 'a> Index<'b, 'a> {
         Self(entries)
     }
 
-    /// The ACLs that share a resource with `acl`. The denial of a subject may override those of any topic.
+    /// The ACLs that share a resource with `acl`. Between a subject's denial and a topic's grant, that is assumed.
     pub(super) fn overlapping(&self, acl: &Binding<'a>) -> Vec<&'b Binding<'a>> {
         let (kind, stem) = (acl.resource_type, acl.stem());
         let from = |stem: &str| {
@@ -129,6 +156,8 @@ impl<'b, 'a> Index<'b, 'a> {
         let shorter = shorter.flat_map(|part| from(part).take_while(move |(_, name, _)| name == part));
         let is_wide = acl.prefix().is_some();
         let others = from(&stem).take_while(|(_, name, _)| *name == stem || is_wide && name.starts_with(&*stem));
-        shorter.chain(others).map(|entry| entry.2).filter(|it| it.includes(acl) || acl.includes(it)).collect()
+        let shared = shorter.chain(others).map(|entry| entry.2).filter(|it| it.includes(acl) || acl.includes(it));
+        let subjects = from(SUBJECT_ACL_PREFIX).map(|entry| entry.2).take_while(|it| it.is_on_subjects());
+        shared.chain(subjects.filter(|it| it.is_denial() && !acl.is_denial())).collect()
     }
 }

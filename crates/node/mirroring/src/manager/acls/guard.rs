@@ -50,15 +50,20 @@ pub(super) fn hold_back<'a>(
     if reach.is_open_by_default {
         // New ACLs count only in the next round, because their creation may fail.
         let remaining = remaining(&[&plan.old_grants, &plan.old_denials]);
-        let is_last = |acl: &Binding<'a>| !remaining.overlapping(acl).iter().any(|other| other.includes(acl));
-        hold(&mut plan.old_grants, Hold::LastAcl, &is_last);
+        let is_last = |acl: &Binding<'a>| {
+            // The ACLs of topics decide whether their subjects are open.
+            !remaining.overlapping(acl).iter().any(|other| other.includes(acl) && !other.is_on_subjects())
+        };
+        hold(&mut plan.old_grants, Hold::LastAcl, &|acl| !acl.is_on_subjects() && is_last(acl));
         hold(&mut plan.old_denials, Hold::LastAcl, &is_last);
     }
     if !plan.old_denials.is_empty() {
         let remaining = remaining(&[&plan.old_grants]);
         let grants = Index::new(source.iter().filter(|acl| !acl.is_denial()));
         hold(&mut plan.old_denials, Hold::LimitsOwnGrant, &|denial| {
-            let at_source = Vec::from_iter(grants.overlapping(denial).into_iter().filter(|it| !lacks_denial(it)));
+            let at_source = Vec::from_iter(grants.overlapping(denial).into_iter().filter(|grant| {
+                !left_out.overlapping(grant).iter().any(|other| other.limits(grant) && other.meets(denial))
+            }));
             let mut limited =
                 remaining.overlapping(denial).into_iter().filter(|it| !it.is_denial() && denial.limits(it));
             limited.any(|grant| !at_source.iter().any(|it| it.allows_overlap(denial, grant)))

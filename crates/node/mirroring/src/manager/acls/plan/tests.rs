@@ -209,10 +209,18 @@ fn a_denial_stays_only_if_its_deletion_would_allow_more_than_the_source() {
     let (mirror, none, opposite) = (&mirror("dr", "User:a", "active"), &SortedSet::new(), &Opposite::default());
     let members = &[("t".into(), TopicMirror::new("dr", TopicState::Mirroring))].into();
     let reach = Reach { mirror, members, others: none, own: none, opposite, is_open_by_default: false };
-    for (source, expected) in [("", [0, 1]), ("+a", [1, 0])] {
+    for (source, expected) in [("", [0, 1]), ("+a", [1, 0]), ("+* -b", [1, 0])] {
         let plan = plan(&reach, &[], acls(source), acls("-a +*"));
         assert_eq!([plan.old_denials.len(), plan.held.len()], expected, "{source}");
     }
+}
+
+#[test]
+fn a_subjects_denial_limits_only_the_grants_that_reach_the_subject() {
+    let on = |text, name: &'static str| Binding { resource_name: name.into(), ..acls(text).next().unwrap() };
+    let denial = on("-a", "_schemas:orders-value");
+    let limited = ["orders", "*", SCHEMAS, "_schemas::.eu:orders-value", "order", "logs", "_schemas:logs-value"];
+    assert_eq!(limited.map(|name| denial.limits(&on("+a", name))), [true, true, true, true, false, false, false]);
 }
 
 #[test]
@@ -227,19 +235,24 @@ fn the_acls_of_subjects_follow_the_registry_and_their_denials_are_copied_without
     }
 }
 
-const NAMES: [&str; 5] = ["t", "shop.1", "shop.own", "own", "moved"];
+const SUBJECT: &str = "_schemas:t-value";
+const NAMES: [&str; 6] = ["t", "shop.1", "shop.own", "own", "moved", SCHEMAS];
 
 fn any_acl() -> impl Strategy<Value = Binding<'static>> {
     use Operation::{All, Describe, Read, Write};
     let kinds = select(vec![ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group]);
-    let names = select([&NAMES[..], &["*", "*", "shop.", "shop.o", "m"]].concat());
+    let names = select([&NAMES[..], &["*", "*", "t", SUBJECT, SUBJECT, "_schemas:t", "shop.", "shop.o", "m"]].concat());
     let principals = select(vec!["User:a", "User:b", EVERYONE]);
     let parts = (kinds, names, principals, select(vec![All, Read, Read, Write, Describe]), any::<bool>());
     parts.prop_map(|(kind, name, principal, operation, is_denial)| Binding {
         resource_type: kind.code(),
         resource_name: name.into(),
-        pattern_type: if NAMES.contains(&name) || name == "*" { PatternType::Literal } else { PatternType::Prefixed }
-            .code(),
+        pattern_type: if NAMES.contains(&name) || ["*", SUBJECT].contains(&name) {
+            PatternType::Literal
+        } else {
+            PatternType::Prefixed
+        }
+        .code(),
         principal: principal.into(),
         host: "*".into(),
         operation: operation.code(),
@@ -267,12 +280,29 @@ fn matches(acls: &[Binding<'_>], (principal, operation, kind, name): Access) -> 
     Some((has(true), has(false)))
 }
 
+fn allows(acls: &[Binding<'_>], access @ (principal, operation, kind, name): Access, by_default: bool) -> bool {
+    if name != SUBJECT {
+        return matches(acls, access).map_or(by_default, |found| found == (false, true));
+    }
+    // The registry's rules.
+    let of_subjects = Vec::from_iter(acls.iter().filter(|acl| acl.is_on_subjects()).cloned());
+    let through = |topic| allows(acls, (principal, operation, kind, topic), by_default);
+    match matches(&of_subjects, access).unwrap_or_default() {
+        (true, _) => false,
+        (false, is_granted) => is_granted && !denies(acls, access) || through("t") || through(SCHEMAS),
+    }
+}
+
+fn denies(acls: &[Binding<'_>], access: Access) -> bool {
+    matches(acls, access).is_some_and(|(is_denied, _)| is_denied)
+}
+
 fn accesses() -> impl Iterator<Item = Access> {
     let resources = [ResourceKind::Topic, ResourceKind::Group].into_iter().flat_map(|it| NAMES.map(|name| (it, name)));
-    resources.flat_map(|(kind, name)| {
-        let operations = [Operation::Read, Operation::Write, Operation::Describe].into_iter();
-        operations.flat_map(move |it| ["User:a", "User:b", "User:c"].map(|principal| (principal, it, kind, name)))
-    })
+    let operations = [Operation::Read, Operation::Write, Operation::Describe];
+    let requests = resources.flat_map(move |(kind, name)| operations.map(|operation| (operation, kind, name)));
+    let requests = requests.chain([(Operation::Write, ResourceKind::Topic, SUBJECT)]);
+    requests.flat_map(|(it, kind, name)| ["User:a", "User:b", "User:c"].map(|principal| (principal, it, kind, name)))
 }
 
 proptest! {
@@ -282,23 +312,21 @@ proptest! {
     fn no_step_allows_what_both_clusters_denied(
         [shared, at_source, here] in [vec(any_acl(), 0..3), vec(any_acl(), 0..4), vec(any_acl(), 0..4)],
         [ours, rival, other] in [(); 3].map(|()| select(vec!["", "User:a", "User:b", "User:[*a]", "User:.*"])),
-        [prevails, is_recreated, is_open_by_default, has_other] in any::<[bool; 4]>(),
+        [prevails, is_recreated, is_open_by_default, has_other, copies_registry] in any::<[bool; 5]>(),
     ) {
         let (source, before) = ([&shared[..], &at_source].concat(), [shared, here].concat());
         let mut mirrors = vec![mirror("dr", if ours.is_empty() { "User:.*" } else { ours }, "active")];
         mirrors.extend(has_other.then(|| mirror("other", other, "active")));
-        let members = &["t", "shop.1"].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring))).into();
-        let others = &SortedSet::from(["shop.own", "own", "moved"].map(Arc::from));
+        let (copied, moved) = if copies_registry { (SCHEMAS, "moved") } else { ("t", SCHEMAS) };
+        let members = &["t", "shop.1", copied].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring))).into();
+        let others = &SortedSet::from(["shop.own", "own", "moved", moved].map(Arc::from));
         let own = &others.iter().cloned().chain(is_recreated.then(|| "t".into())).collect();
         let rivals = vec![("back".into(), Patterns::new(rival).unwrap())];
-        let opposite = &Opposite { topics: ["moved".into()].into(), prevails, rivals, ..Opposite::default() };
+        let topics = ["moved", moved].map(Arc::from).into();
+        let opposite = &Opposite { topics, prevails, rivals, ..Opposite::default() };
         let reach = Reach { mirror: &mirrors[0], members, others, own, opposite, is_open_by_default };
         let plan = plan(&reach, &mirrors, source.iter().cloned(), before.iter().cloned());
 
-        let allows = |acls: &[Binding<'_>], access, by_default| {
-            matches(acls, access).map_or(by_default, |found| found == (false, true))
-        };
-        let denies = |acls: &[Binding<'_>], access| matches(acls, access).is_some_and(|(is_denied, _)| is_denied);
         let mut now = before.clone();
         for acl in [plan.new_denials, plan.new_grants, plan.old_grants, plan.old_denials].concat() {
             if now.contains(&acl) { now.retain(|it| *it != acl) } else { now.push(acl.clone()) }
