@@ -25,7 +25,7 @@ use crate::{
     history::CommittedLog,
     host::{Host, Look, host_of},
     wires::{Connection, End},
-    world::requests::answer,
+    world::{World, requests::answer},
 };
 
 /// What the brokers of a cluster report about a mirror.
@@ -95,6 +95,14 @@ impl Host {
     }
 }
 
+impl World {
+    /// The committed records of a partition, if the plan may corrupt it or tier it. Reading such a log through its node
+    /// would show the node the corruption, and miss the remote segments.
+    fn mirrored_log(&self, partition: usize) -> Option<&CommittedLog> {
+        self.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition)
+    }
+}
+
 impl Regions {
     /// Brings the ledger up to date after an event in a cluster.
     pub(super) fn observe(&mut self, side: Side) -> Result<(), String> {
@@ -132,27 +140,38 @@ impl Regions {
 
     fn observe_log(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
         let world = &self.clusters[side].world;
-        // Reading such a log through its node would show it the corruption, and miss the remote segments.
-        let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
+        let committed = world.mirrored_log(partition);
         let Some(leader) = world.hosts[host].led(partition) else {
-            return self.observe_resigned(side, host, partition);
+            return self.extend_newest_term(side, host, partition);
         };
-        // The committed records are those of the newest leader, and only fit its log start.
-        let is_replaced = committed.is_some_and(|log| log.last_leader_epoch > Some(leader.leader_epoch()));
-        if is_replaced {
+        // The committed records are those of the newest leader, and fit neither the log nor the start of an older one.
+        if let Some(log) = committed.filter(|log| log.last_leader_epoch > Some(leader.leader_epoch())) {
             self.ledger.note_replaced_start(side, partition, leader.log_start().0);
+            return self.extend_newest_term(side, log.last_leader, partition);
         }
         let term = Term {
             side,
             partition,
             host,
             id: (leader.leader_epoch(), world.hosts[host].life),
-            start: if is_replaced { self.ledger.log(side, partition).start } else { leader.log_start().0 },
+            start: leader.log_start().0,
             high_watermark: committed.map_or(leader.high_watermark().0, CommittedLog::end),
             end: committed.map_or(leader.log_end().0, CommittedLog::end),
         };
+        self.follow_term(term, &leader)?;
+        // The committed log is behind while the leader's directory is deleted.
+        if term.high_watermark < leader.high_watermark().0 {
+            self.ledger.note_unreadable(term);
+        }
+        Ok(())
+    }
+
+    fn follow_term(&mut self, term: Term, leader: &Partition) -> Result<(), String> {
+        let Term { side, partition, host, id: (epoch, _), start, high_watermark, end } = term;
+        let world = &self.clusters[side].world;
+        let committed = world.mirrored_log(partition);
         let Some(from) = self.ledger.wanted_from(term) else { return Ok(()) };
-        let stored = match committed.map_or_else(|| self.read(&leader, from), |log| self.read_committed(log, from)) {
+        let stored = match committed.map_or_else(|| self.read(leader, from), |log| self.read_committed(log, from)) {
             // The node has yet to take the partitions of a failed directory offline.
             Err(_) if committed.is_none() && world.hosts[host].a_disk_failed => {
                 self.ledger.note_unreadable(term);
@@ -160,28 +179,34 @@ impl Regions {
             }
             stored => stored?,
         };
-        let Term { id: (epoch, _), start, high_watermark, end, .. } = term;
         let line = format_args!("host {host} leads {TOPIC}-{partition} in {epoch}: {start}..{high_watermark}..{end}");
         self.note(side, line);
         self.ledger.update(term, from, &stored)
     }
 
-    /// Adds the records that the last leader committed in the step in which it resigned, or paused for a truncation.
-    fn observe_resigned(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
+    /// Adds records to the newest term, if `host` leads it, that no look at a serving leader shows. The leader may have
+    /// committed them in the step in which it resigned or paused for a truncation, or its predecessor may have.
+    fn extend_newest_term(&mut self, side: Side, host: usize, partition: usize) -> Result<(), String> {
         let (world, known) = (&self.clusters[side].world, self.ledger.log(side, partition));
-        let id = self.ledger.newest_term_of(side, partition, host).filter(|(_, life)| *life == world.hosts[host].life);
-        let Some((id, replica)) = id.zip(world.hosts[host].replica(partition)) else { return Ok(()) };
-        let committed = world.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition);
-        let (from, end) = (known.end, committed.map_or(replica.high_watermark().0, CommittedLog::end));
-        let term = Term { side, partition, host, id, start: known.start, high_watermark: end, end };
-        if end <= from {
-            return Ok(());
-        }
-        match committed.map_or_else(|| self.read(&replica, from), |log| self.read_committed(log, from)) {
-            Ok(stored) => return self.ledger.update(term, from, &stored),
-            // It serves no reader until it has truncated its log.
-            Err(_) if committed.is_none() => self.ledger.note_unreadable(term),
-            Err(problem) => return Err(problem),
+        let Some(id @ (_, life)) = self.ledger.newest_term_of(side, partition, host) else { return Ok(()) };
+        let (from, start) = (known.end, known.start);
+        let term = |end| Term { side, partition, host, id, start, high_watermark: end, end };
+        let committed = world.mirrored_log(partition);
+        let replica = world.hosts[host].replica(partition).filter(|_| life == world.hosts[host].life);
+        match (committed, replica) {
+            (Some(log), _) if log.end() > from => {
+                let stored = self.read_committed(log, from)?;
+                self.ledger.update(term(log.end()), from, &stored)?;
+            }
+            (None, Some(replica)) if replica.high_watermark().0 > from => {
+                let term = term(replica.high_watermark().0);
+                match self.read(&replica, from) {
+                    Ok(stored) => self.ledger.update(term, from, &stored)?,
+                    // It serves no reader until it has truncated its log.
+                    Err(_) => self.ledger.note_unreadable(term),
+                }
+            }
+            _ => {}
         }
         Ok(())
     }
