@@ -16,7 +16,7 @@ use protocol::{
     types::{Offset, Timestamp, Uuid},
 };
 
-use super::{AppendError, DiskError, Log, RetiredSegments, TruncateError, snapshots::Holes};
+use super::{AppendError, DiskError, Log, RetiredSegments, TruncateError};
 use crate::{
     checkpoint::Checkpoint,
     disk::{pass_missing, wait_in_shortage},
@@ -172,11 +172,9 @@ impl Log {
             return Ok(None);
         }
         let (first, is_tiered) = (self.segments[count].base, self.config.tiers.is_some());
-        self.retiring
-            .finish()
-            .and_then(|()| self.check_snapshot(first))
-            .map_err(|error| self.shared.to_append_error(&error))?;
-        let holes = Holes::of(self);
+        let checked = self.retiring.finish().and_then(|()| self.check_snapshot(first));
+        let scan = checked.and_then(|()| if is_tiered { self.snapshot_scan(count) } else { Ok(None) });
+        let snapshot_scan = scan.map_err(|error| self.shared.to_append_error(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);
@@ -186,7 +184,7 @@ impl Log {
         reasons.truncate(count);
         reasons.sort_unstable();
         reasons.dedup();
-        Ok(Some(self.retire_files(bases, is_tiered.then_some(first), holes, reasons)))
+        Ok(Some(self.retire_files(bases, is_tiered.then_some(first), snapshot_scan, reasons)))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for

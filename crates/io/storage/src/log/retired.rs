@@ -20,10 +20,7 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 
-use super::{
-    DiskError, Log, RetentionReason,
-    snapshots::{self, Holes},
-};
+use super::{DiskError, Log, RetentionReason, TransactionScan, snapshots};
 use crate::{
     checkpoint::Checkpoint,
     disk::{Disk, pass_missing, wait_in_shortage},
@@ -50,9 +47,8 @@ struct Files {
     bases: Vec<Offset>,
     /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
     tiered_from: Option<(TopicPartition, Offset)>,
-    /// Whether the snapshot there has to come from the remote store, and must not be rebuilt from these files.
-    lacks_snapshot: bool,
-    holes: Holes,
+    /// Rebuilds the producer snapshot there from these files, if it is missing.
+    snapshot_scan: Option<TransactionScan>,
     /// The list that has to change first, and the first segment that is left. A swap changes the list itself.
     list: Option<(Arc<SegmentList>, Offset)>,
     /// Whether they are renamed, or must not be any more. It is locked during the rename.
@@ -90,14 +86,13 @@ impl Log {
         &mut self,
         bases: Vec<Offset>,
         tiered_from: Option<Offset>,
-        holes: Holes,
+        snapshot_scan: Option<TransactionScan>,
         reasons: Vec<RetentionReason>,
     ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
         let tiered_from = tiered_from.map(|first| (self.partition.clone(), first));
         let list = self.segments.first().map(|first| (Arc::clone(&self.list), first.base));
-        let files =
-            Arc::new(Files { tiered_from, lacks_snapshot: self.missing_snapshot().is_some(), holes, list, ..files });
+        let files = Arc::new(Files { tiered_from, snapshot_scan, list, ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
         RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms, reasons }
     }
@@ -150,16 +145,7 @@ impl RetiredSegments {
 
 impl Files {
     fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>) -> Self {
-        Self {
-            shared,
-            dir,
-            bases,
-            tiered_from: None,
-            lacks_snapshot: false,
-            holes: Holes::default(),
-            list: None,
-            is_settled: Mutex::new(false),
-        }
+        Self { shared, dir, bases, tiered_from: None, snapshot_scan: None, list: None, is_settled: Mutex::new(false) }
     }
 
     fn rename(&self) -> Result<(), DiskError> {
@@ -170,11 +156,8 @@ impl Files {
         // The log has forgotten these segments, so nothing would retry this.
         let _waiting = wait_in_shortage();
         if let Some((partition, first)) = &self.tiered_from {
-            // Segments that cannot be read have to go, too.
-            if !self.lacks_snapshot
-                && snapshots::read(&self.shared, &self.dir, *first).is_ok_and(|snapshot| snapshot.is_none())
-                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, *first, &self.holes)
-            {
+            // Segments that cannot be read have to go, too. The snapshot then comes from the remote store.
+            if let Some(Ok(snapshot)) = self.snapshot_scan.as_ref().map(TransactionScan::snapshot) {
                 snapshots::save(&self.shared, &self.dir, *first, &snapshot)?;
             }
             // This saves the leader epochs in the manifest. If the segment list is lost, only they show which remote

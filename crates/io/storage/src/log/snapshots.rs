@@ -3,24 +3,19 @@
 //! Once the first records of a transaction are only in the remote store, the snapshot alone says where it began. So a
 //! tiered log needs one for each copy, and for its first segment on the disk.
 
-use std::{io, path::Path};
+use std::path::Path;
 
-use protocol::{
-    records::RecordBatch,
-    types::{Offset, OffsetRange},
-};
+use protocol::{records::RecordBatch, types::Offset};
 
-use super::{DiskError, Log, recovery::SMALL_FILE_MAX};
+use super::{DiskError, recovery::SMALL_FILE_MAX};
 use crate::{
-    disk::{Open, pass_missing, read_file, replace_file, temporary_path},
-    names::{FileName, Kind, parse_file_name},
+    disk::{pass_missing, read_file, replace_file, temporary_path},
+    names::Kind,
     producer_state::{Marker, ProducerStates},
     scan::{
         Flaw,
-        anchors::{Anchors, Layout},
-        chain::{Chain, Cursor, Expected, Hole, Link},
+        chain::{Chain, Hole, Link},
     },
-    segment::Segment,
     shared::Shared,
     txn_index::AbortedTxn,
 };
@@ -69,60 +64,7 @@ pub(super) fn read(shared: &Shared, dir: &Path, base: Offset) -> Result<Option<V
     }
 }
 
-/// What a log knows about its holes, for a [`rebuild`] without its lock. The files cannot tell a missing end from a gap.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Holes {
-    /// Holes below it are never repaired.
-    log_start: Offset,
-    offsets: Vec<OffsetRange>,
-}
-
-impl Holes {
-    pub(super) fn of(log: &Log) -> Self {
-        let holes = log.segments.iter().filter(|segment| segment.is_damaged()).flat_map(Segment::holes);
-        Self { log_start: log.start, offsets: holes.map(|hole| hole.offsets).collect() }
-    }
-}
-
-/// The snapshot for the segment that begins at `base`, from an earlier one and the segments in between.
-///
-/// Fails if those have a hole. It may hide a marker, and the producer's next marker would then decide that transaction.
-pub(super) fn rebuild(shared: &Shared, dir: &Path, base: Offset, known: &Holes) -> Result<Vec<u8>, DiskError> {
-    let disk = &*shared.disk;
-    // The log may have been cut since the caller saw this segment.
-    disk.size(&Kind::Log.path(dir, base))?;
-    let names = disk.list(dir)?;
-    let offsets = |wanted: Kind| {
-        let offsets = names.iter().filter_map(|entry| match parse_file_name(&entry.name) {
-            FileName::Segment(offset, kind) if kind == wanted && offset <= base => Some(offset),
-            _ => None,
-        });
-        offsets.collect::<Vec<_>>()
-    };
-    let (mut from, mut producers) = (Offset::ZERO, ProducerStates::default());
-    for offset in offsets(Kind::Snapshot).into_iter().rev() {
-        let bytes = read_file(disk, &Kind::Snapshot.path(dir, offset), SMALL_FILE_MAX)?;
-        if let Ok(states) = ProducerStates::from_snapshot(&bytes) {
-            (from, producers) = (offset, states);
-            break;
-        }
-    }
-    let mut holes = known.offsets.clone();
-    for &[base, next] in offsets(Kind::Log).array_windows().filter(|[_, next]| *next > from) {
-        let file = disk.open(&Kind::Log.path(dir, base), Open::Existing)?;
-        let known = Expected { checked_from: Expected::HEADERS_ONLY, ..Expected::sealed(base..next, true) };
-        let (start, anchors) = (Cursor { position: 0, next: base }, Anchors::none(Layout::Unknown));
-        let chain = Chain::new(&*file, start, file.size()?, known, anchors);
-        replay(chain, from, &mut producers, |hole| holes.push(hole.offsets))?;
-    }
-    if holes.iter().any(|hole| hole.start < base && hole.end > from.max(known.log_start)) {
-        let reason = io::Error::other("it cannot be rebuilt until earlier records are repaired");
-        return Err(DiskError::new("read", &Kind::Snapshot.path(dir, base), reason));
-    }
-    Ok(producers.to_snapshot())
-}
-
-/// Saves what [`rebuild`] returned, unless the disk is full or the log is gone.
+/// Saves a [rebuilt](super::TransactionScan::snapshot) snapshot, unless the disk is full or the log is gone.
 pub(super) fn save(shared: &Shared, dir: &Path, base: Offset, bytes: &[u8]) -> Result<(), DiskError> {
     let path = Kind::Snapshot.path(dir, base);
     match shared.with_reserve(|| replace_file(&*shared.disk, &path, bytes)) {

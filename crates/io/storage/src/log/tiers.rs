@@ -11,14 +11,12 @@
 //!
 //! Source: Kafka `UnifiedLog.updateHighestOffsetInRemoteStorage`, `RemoteLogManager.RLMCopyTask`; KIP-405.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{io, path::PathBuf, sync::Arc};
 
 use protocol::types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp};
 
 use super::{
-    AppendError, DiskError, Log, ReadError, ScrubCursor,
-    recovery::SMALL_FILE_MAX,
-    snapshots::{self, Holes},
+    AppendError, DiskError, Log, ReadError, ScrubCursor, TransactionScan, recovery::SMALL_FILE_MAX, snapshots,
 };
 use crate::{
     Reference,
@@ -57,7 +55,8 @@ pub struct SealedSegment {
     digest: Option<u64>,
     /// What `.txnindex` should have.
     txn_index: Vec<u8>,
-    holes: Holes,
+    /// Rebuilds the producer snapshot at its end, if that is missing.
+    snapshot_scan: Option<TransactionScan>,
 }
 
 /// Why a sealed segment cannot be copied. The later ones wait behind it.
@@ -177,7 +176,9 @@ impl SealedSegment {
         if let Some(snapshot) = self.read(Kind::Snapshot, end)?.filter(is_whole) {
             return Ok(snapshot);
         }
-        let snapshot = snapshots::rebuild(&self.shared, &self.dir, end, &self.holes)?;
+        // If it was lost just now, the next attempt rebuilds it.
+        let lost = || DiskError::new("read", &Kind::Snapshot.path(&self.dir, end), io::ErrorKind::InvalidData);
+        let snapshot = self.snapshot_scan.as_ref().ok_or_else(lost)?.snapshot()?;
         // The next copy begins with it.
         snapshots::save(&self.shared, &self.dir, end, &snapshot)?;
         Ok(snapshot)
@@ -413,6 +414,7 @@ impl Log {
             return Ok(None);
         }
         self.check_disk_result(self.check_snapshot(info.offsets.end))?;
+        let snapshot_scan = self.check_disk_result(self.snapshot_scan(at + 1))?;
         // The checks above may have found a hole.
         if segment.is_damaged() || self.stale.overlaps(&info.offsets) {
             return Ok(None);
@@ -433,7 +435,7 @@ impl Log {
             file,
             cursor,
             txn_index,
-            holes: Holes::of(self),
+            snapshot_scan,
         }))
     }
 }

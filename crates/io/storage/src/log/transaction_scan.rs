@@ -7,13 +7,16 @@
 use std::{
     io,
     ops::Range,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
 
 use protocol::types::{Offset, OffsetRange};
 
-use super::{AppendError, DiskError, Log, snapshots::replay};
+use super::{
+    AppendError, DiskError, Log,
+    snapshots::{self, replay},
+};
 use crate::{
     cache::Slot,
     disk::{DiskFile, TolerantFile},
@@ -39,6 +42,8 @@ pub struct TransactionScan {
     offsets: OffsetRange,
     /// The offset of the producer snapshot.
     from: Offset,
+    /// Holes below it are never repaired.
+    log_start: Offset,
     producers: ProducerStates,
     parts: Vec<Part>,
     parts_done: usize,
@@ -60,13 +65,45 @@ impl TransactionScan {
     /// # Errors
     /// Pass them to [`Log::clean_failed`].
     pub fn step(&mut self) -> Result<bool, DiskError> {
-        let Some(Part { view, file, aborted, holes }) = self.parts.get_mut(self.parts_done) else { return Ok(true) };
-        let open = || self.shared.open_segment(&Kind::Log.path(&self.dir, view.known.base));
-        let file = TolerantFile(file.take().map_or_else(open, Ok)?);
-        let chain = view.chain(&self.shared, &self.dir, &file, view.start())?;
-        *aborted = replay(chain, self.from, &mut self.producers, |hole| holes.push(hole))?;
+        let Some(part) = self.parts.get_mut(self.parts_done) else { return Ok(true) };
+        (part.aborted, part.holes) = part.replay(&self.shared, &self.dir, self.from, &mut self.producers)?;
+        part.file = None;
         self.parts_done += 1;
         Ok(self.parts_done == self.parts.len())
+    }
+
+    /// The producer snapshot after the segments of a [`Log::snapshot_scan`]. Needs no lock.
+    ///
+    /// # Errors
+    /// Also if they have a hole, which is then reported for repair. It may hide a marker, and the producer's next
+    /// marker would decide that transaction.
+    pub(super) fn snapshot(&self) -> Result<Vec<u8>, DiskError> {
+        let mut producers = self.producers.clone();
+        for part in &self.parts {
+            let (_, found) = part.replay(&self.shared, &self.dir, self.from, &mut producers)?;
+            if found.iter().chain(&part.view.holes[..]).any(|hole| hole.offsets.end > self.from.max(self.log_start)) {
+                self.shared.suspect(&self.dir, Some(part.view.known.base));
+                let reason = io::Error::other("it cannot be rebuilt until earlier records are repaired");
+                return Err(DiskError::new("read", &Kind::Snapshot.path(&self.dir, self.offsets.end), reason));
+            }
+        }
+        Ok(producers.to_snapshot())
+    }
+}
+
+impl Part {
+    /// Applies its batches from the offset `from` on. Returns the transactions that they abort, and any new holes.
+    fn replay(
+        &self,
+        shared: &Arc<Shared>,
+        dir: &Path,
+        from: Offset,
+        producers: &mut ProducerStates,
+    ) -> Result<(Vec<AbortedTxn>, Vec<Hole>), DiskError> {
+        let open = || shared.open_segment(&Kind::Log.path(dir, self.view.known.base));
+        let (file, mut holes) = (TolerantFile(self.file.clone().map_or_else(open, Ok)?), Vec::new());
+        let chain = self.view.chain(shared, dir, &file, self.view.start())?;
+        Ok((replay(chain, from, producers, |hole| holes.push(hole))?, holes))
     }
 }
 
@@ -89,6 +126,16 @@ impl Log {
         Ok(Some(self.take_parts(scan).into_iter().map(|(_, part)| part.aborted).collect()))
     }
 
+    /// What rebuilds the producer snapshot for the segment at `at`; `None` if that is intact, or has to come from the
+    /// remote store.
+    pub(super) fn snapshot_scan(&self, at: usize) -> Result<Option<TransactionScan>, DiskError> {
+        let base = self.segments[at].base;
+        if snapshots::read(&self.shared, &self.dir, base)?.is_some() || self.missing_snapshot().is_some() {
+            return Ok(None);
+        }
+        self.scan_of(at - 1..at, &self.list_snapshots()?).map(Some)
+    }
+
     fn scan_of(&self, segments: Range<usize>, snapshots: &[Offset]) -> Result<TransactionScan, DiskError> {
         let offsets = self.segments[segments.start].base..self.segments[segments.end - 1].next_offset;
         let (from, producers) = self.load_snapshot(snapshots, offsets.start, &mut Vec::new())?.unwrap_or_else(|| {
@@ -103,7 +150,17 @@ impl Log {
         };
         let parts = self.segments[self.segment_of(from).unwrap_or(0)..segments.end].iter().map(part).collect();
         let (shared, dir, rewritten) = (Arc::clone(&self.shared), self.dir.clone(), self.rewritten);
-        Ok(TransactionScan { shared, dir, rewritten, offsets, from, producers, parts, parts_done: 0 })
+        Ok(TransactionScan {
+            shared,
+            dir,
+            rewritten,
+            offsets,
+            from,
+            log_start: self.start,
+            producers,
+            parts,
+            parts_done: 0,
+        })
     }
 
     /// The index of a scanned segment, if the log still has it.

@@ -145,7 +145,8 @@ fn rebuilt_snapshots_and_remote_segments_forget_the_producers() {
     }
     assert_eq!(log.copied(), RESET_END);
     unlink(&node, |name| name.ends_with(".snapshot"));
-    assert_no_producers(&snapshots::rebuild(&log.shared, &log.dir, RESET_END).unwrap());
+    let scan = log.snapshot_scan(log.segment_of(RESET_END).unwrap()).unwrap().unwrap();
+    assert_no_producers(&scan.snapshot().unwrap());
 }
 
 #[test]

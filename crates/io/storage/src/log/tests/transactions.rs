@@ -704,7 +704,7 @@ fn a_tiered_log_waits_for_its_first_snapshot_before_it_lists_remote_transactions
 
 #[test]
 fn the_first_snapshot_is_not_rebuilt_from_segments_that_lack_a_marker() {
-    for is_known in [true, false] {
+    for (is_truncated, is_known) in [(true, true), (true, false), (false, true), (false, false)] {
         let disk = FaultDisk::new(1);
         let mut node = Node::new(&disk);
         let mut log = node.open(tiers::tiered());
@@ -714,11 +714,13 @@ fn the_first_snapshot_is_not_rebuilt_from_segments_that_lack_a_marker() {
         }
         sync(&mut log, SyncScope::Checkpoint);
         let segment = node.path("00000000000000000001.log");
-        if is_known {
+        if is_truncated {
             disk.cut_off(&segment, 0);
-            scrub_all(&log);
         } else {
             disk.flip_bit(&segment, commit.len() - 1, 0);
+        }
+        if is_known {
+            scrub_all(&log);
         }
         // As in a segment that a repair has split.
         unlink(&node, |name| name == "00000000000000000002.snapshot");
@@ -726,7 +728,11 @@ fn the_first_snapshot_is_not_rebuilt_from_segments_that_lack_a_marker() {
         log.set_found(Offset(2));
         log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
         log.check_snapshot(Offset(2)).unwrap();
-        assert_eq!((log.local_start(), log.missing_snapshot()), (Offset(2), Some(Offset(2))), "{is_known}");
+        assert_eq!(
+            (log.local_start(), log.missing_snapshot()),
+            (Offset(2), Some(Offset(2))),
+            "{is_truncated} {is_known}"
+        );
     }
 }
 
