@@ -105,9 +105,11 @@ impl Binding<'_> {
 
     /// Whether this denial may override `grant` for some request. Hosts are assumed to overlap.
     pub(super) fn limits(&self, grant: &Self) -> bool {
+        // `Write` on the registry's topic allows every operation on subjects.
+        let is_implied = self.is_on_subjects() && grant.allows(Operation::Write.code());
         (self.includes(grant) || grant.includes(self) || self.has_subject_of(grant))
             && self.shares_principal(grant)
-            && (self.operation == Operation::All.code() || grant.allows(self.operation))
+            && (self.operation == Operation::All.code() || grant.allows(self.operation) || is_implied)
     }
 
     /// Whether one request may match both denials.
@@ -118,11 +120,13 @@ impl Binding<'_> {
 
     /// Whether this grant allows every request in which `denial` overrides `grant`.
     pub(super) fn allows_overlap(&self, denial: &Self, grant: &Self) -> bool {
+        // The registry has its own rules for subjects, so only the same grant is known to have the same effect.
+        if denial.is_on_subjects() || grant.is_on_subjects() {
+            return self == grant;
+        }
         let operation = if denial.operation == Operation::All.code() { grant.operation } else { denial.operation };
-        // A wildcard does not grant a subject by itself.
         self.allows(operation)
-            && (self.is_on_subjects() || !grant.is_on_subjects())
-            && (self.includes(denial) && !denial.is_on_subjects() || self.includes(grant))
+            && (self.includes(denial) || self.includes(grant))
             && [&denial.principal, &grant.principal, &EVERYONE.into()].contains(&&self.principal)
             && [&denial.host, &grant.host, &ANY.into()].contains(&&self.host)
     }

@@ -51,8 +51,9 @@ pub(super) fn hold_back<'a>(
         // New ACLs count only in the next round, because their creation may fail.
         let remaining = remaining(&[&plan.old_grants, &plan.old_denials]);
         let is_last = |acl: &Binding<'a>| {
-            // The ACLs of topics decide whether their subjects are open.
-            !remaining.overlapping(acl).iter().any(|other| other.includes(acl) && !other.is_on_subjects())
+            // A subject is open if its topic is, which only a wildcard rules out.
+            let covers = |other: &Binding<'a>| !acl.is_on_subjects() || other.prefix().is_some_and(|it| it.is_empty());
+            !remaining.overlapping(acl).iter().any(|other| other.includes(acl) && covers(other))
         };
         hold(&mut plan.old_grants, Hold::LastAcl, &|acl| !acl.is_on_subjects() && is_last(acl));
         hold(&mut plan.old_denials, Hold::LastAcl, &is_last);

@@ -239,11 +239,13 @@ const SUBJECT: &str = "_schemas:t-value";
 const NAMES: [&str; 6] = ["t", "shop.1", "shop.own", "own", "moved", SCHEMAS];
 
 fn any_acl() -> impl Strategy<Value = Binding<'static>> {
-    use Operation::{All, Describe, Read, Write};
+    use Operation::{All, AlterConfigs, Describe, Read, Write};
     let kinds = select(vec![ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group]);
-    let names = select([&NAMES[..], &["*", "*", "t", SUBJECT, SUBJECT, "_schemas:t", "shop.", "shop.o", "m"]].concat());
+    let names =
+        select([&NAMES[..], &["*", "*", "t", SUBJECT, SUBJECT, "_schemas:t", "_", "shop.", "shop.o", "m"]].concat());
     let principals = select(vec!["User:a", "User:b", EVERYONE]);
-    let parts = (kinds, names, principals, select(vec![All, Read, Read, Write, Describe]), any::<bool>());
+    let parts =
+        (kinds, names, principals, select(vec![All, Read, Write, Write, Describe, AlterConfigs]), any::<bool>());
     parts.prop_map(|(kind, name, principal, operation, is_denial)| Binding {
         resource_type: kind.code(),
         resource_name: name.into(),
@@ -272,7 +274,8 @@ fn matches(acls: &[Binding<'_>], (principal, operation, kind, name): Access) -> 
     acls.iter().find(is_about)?;
     let has = |is_denial: bool| {
         acls.iter().filter(is_about).filter(|acl| acl.is_denial() == is_denial).any(|acl| {
-            let is_implied = !is_denial && operation == Operation::Describe;
+            let is_implied =
+                !is_denial && operation == Operation::Describe && acl.operation != Operation::AlterConfigs.code();
             (acl.principal == principal || acl.principal == EVERYONE)
                 && (is_implied || [operation.code(), Operation::All.code()].contains(&acl.operation))
         })
@@ -286,10 +289,12 @@ fn allows(acls: &[Binding<'_>], access @ (principal, operation, kind, name): Acc
     }
     // The registry's rules.
     let of_subjects = Vec::from_iter(acls.iter().filter(|acl| acl.is_on_subjects()).cloned());
-    let through = |topic| allows(acls, (principal, operation, kind, topic), by_default);
+    let may = |operation, topic| allows(acls, (principal, operation, kind, topic), by_default);
     match matches(&of_subjects, access).unwrap_or_default() {
         (true, _) => false,
-        (false, is_granted) => is_granted && !denies(acls, access) || through("t") || through(SCHEMAS),
+        (false, is_granted) => {
+            is_granted && !denies(acls, access) || may(operation, "t") || may(Operation::Write, SCHEMAS)
+        }
     }
 }
 
@@ -301,7 +306,8 @@ fn accesses() -> impl Iterator<Item = Access> {
     let resources = [ResourceKind::Topic, ResourceKind::Group].into_iter().flat_map(|it| NAMES.map(|name| (it, name)));
     let operations = [Operation::Read, Operation::Write, Operation::Describe];
     let requests = resources.flat_map(move |(kind, name)| operations.map(|operation| (operation, kind, name)));
-    let requests = requests.chain([(Operation::Write, ResourceKind::Topic, SUBJECT)]);
+    let requests =
+        requests.chain([Operation::Write, Operation::AlterConfigs].map(|it| (it, ResourceKind::Topic, SUBJECT)));
     requests.flat_map(|(it, kind, name)| ["User:a", "User:b", "User:c"].map(|principal| (principal, it, kind, name)))
 }
 
