@@ -11,7 +11,7 @@ use crate::{disk::replace_file, names::Kind, producer_state::ProducerStates};
 
 impl Log {
     /// The base offset of the first segment, if earlier records are in the remote store.
-    fn after_remote(&self) -> Option<Offset> {
+    pub(super) fn after_remote(&self) -> Option<Offset> {
         self.segments.first().map(|first| first.base).filter(|base| self.config.tiers.is_some() && self.start < *base)
     }
 

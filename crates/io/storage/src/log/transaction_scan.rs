@@ -130,10 +130,11 @@ impl Log {
     /// remote store.
     pub(super) fn snapshot_scan(&self, at: usize) -> Result<Option<TransactionScan>, DiskError> {
         let base = self.segments[at].base;
-        if snapshots::read(&self.shared, &self.dir, base)?.is_some() || self.missing_snapshot().is_some() {
+        if snapshots::read(&self.shared, &self.dir, base)?.is_some() {
             return Ok(None);
         }
-        self.scan_of(at - 1..at, &self.list_snapshots()?).map(Some)
+        let scan = self.scan_of(at - 1..at, &self.list_snapshots()?)?;
+        Ok(self.missing_snapshot().is_none().then_some(scan))
     }
 
     fn scan_of(&self, segments: Range<usize>, snapshots: &[Offset]) -> Result<TransactionScan, DiskError> {

@@ -150,7 +150,9 @@ impl Log {
         until: Offset,
         warnings: &mut Vec<OpenWarning>,
     ) -> Result<Option<(Offset, ProducerStates)>, DiskError> {
-        for &offset in snapshots.iter().rev().filter(|offset| **offset <= until) {
+        // A stop leaves a snapshot within a segment, which survives that segment's move to the remote store.
+        let usable = self.after_remote().unwrap_or(Offset::ZERO)..=until;
+        for &offset in snapshots.iter().rev().filter(|offset| usable.contains(offset)) {
             let path = Kind::Snapshot.path(&self.dir, offset);
             let bytes = match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
                 // Retention has renamed it since it was listed.

@@ -737,6 +737,29 @@ fn the_first_snapshot_is_not_rebuilt_from_segments_that_lack_a_marker() {
 }
 
 #[test]
+fn a_snapshot_below_the_first_local_segment_does_not_replace_a_lost_one() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(tiers::tiered());
+    for batch in [batch(2), transactional(1, 0), batch(1)] {
+        append(&mut log, &batch).unwrap();
+    }
+    sync(&mut log, SyncScope::Checkpoint);
+    log.set_copied(Offset(3));
+    log.set_found(Offset(3));
+    log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+    unlink(&node, |name| name.ends_with(".snapshot"));
+    write_file(
+        &disk,
+        &node.path("00000000000000000001.snapshot"),
+        &crate::producer_state::ProducerStates::default().to_snapshot(),
+    )
+    .unwrap();
+    log.check_snapshot(Offset(3)).unwrap();
+    assert_eq!(log.missing_snapshot(), Some(Offset(3)));
+}
+
+#[test]
 fn a_deferred_scan_keeps_the_transactions_that_are_aborted_meanwhile() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(LogConfig::default());
