@@ -27,8 +27,13 @@ const PACE_US: u64 = 600_000;
 
 #[derive(Debug)]
 enum Action {
-    Trim { log: usize, before: i64 },
+    Trim {
+        log: usize,
+        before: i64,
+    },
     Move,
+    /// Repeats the trim of a mirror topic, which may be read-only by now.
+    TrimAgain,
     Discard,
 }
 
@@ -80,9 +85,15 @@ impl Operator {
             is_maintaining || is_uncommitted(hole) || ledger.has_lost_records(&ledger.logs[hole.log].name)
         });
         let hole = cx.rng.choice(holes.collect::<Vec<_>>()).cloned();
+        // A crash can bring trimmed offsets back. The ledgers cannot follow a mirror that copies the gap of a discard.
+        let was_trimmed = hole.as_ref().is_some_and(|hole| {
+            let committed = &ledger.logs[hole.log];
+            committed.is_mirrored && hole.offsets.end <= committed.trim_requested
+        });
         match (cx.rng.u8(..6), hole) {
             (0, _) if is_maintaining => self.trim(log, cx),
             (1, _) if is_maintaining => self.move_replica(log, cx),
+            (_, Some(hole)) if was_trimmed => self.trim_again(hole.log, cx),
             (_, Some(hole)) => self.discard(hole, cx),
             _ => {}
         }
@@ -109,6 +120,15 @@ impl Operator {
         ));
         let request = delete_records(cx, log, DeleteRecordsPartition::before(partition as i32, Offset(before)));
         self.links.send(cx, leader, &request, VERSION, Action::Trim { log, before });
+    }
+
+    fn trim_again(&mut self, log: usize, cx: &mut Cx<'_>) {
+        let committed = &cx.history.ledger.logs[log];
+        let (topic, partition, before) = (committed.topic, committed.partition, Offset(committed.trim_requested));
+        if let Some(leader) = self.links.leader(cx, topic, partition).filter(|to| self.links.reach(cx, *to)) {
+            let request = delete_records(cx, log, DeleteRecordsPartition::before(partition as i32, before));
+            self.links.send(cx, leader, &request, VERSION, Action::TrimAgain);
+        }
     }
 
     fn move_replica(&mut self, log: usize, cx: &mut Cx<'_>) {
@@ -159,6 +179,7 @@ impl Operator {
         match (action, code) {
             (Action::Trim { log, before }, ErrorCode::NONE) => cx.history.ledger.logs[*log].trim_acknowledged = *before,
             (_, ErrorCode::NONE) | (Action::Discard, ErrorCode::INVALID_REQUEST) => {}
+            (Action::TrimAgain, ErrorCode::POLICY_VIOLATION) => {}
             // The broker has no such replica, or is being drained.
             (Action::Move, ErrorCode::REPLICA_NOT_AVAILABLE | ErrorCode::INVALID_REPLICA_ASSIGNMENT) => {}
             // A new leader may not know yet how much was committed under the last one.
