@@ -42,7 +42,7 @@ pub mod transactions;
 pub use filter::{Filter, Kept, LastWrite, Unreadable};
 pub use group::CleanedGroup;
 pub use job::{CleanJob, Cleaned};
-pub use offset_map::OffsetMap;
+pub use offset_map::{KeyHash, OffsetMap};
 pub use swap::Swap;
 pub use transactions::{CleanedTransactions, MarkerFate};
 

@@ -268,6 +268,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Kafka's tools report zeros at the end as corruption. Does nothing if the file system does not support it.
     fn allocate(&self, size: u64) -> Result<()>;
 
+    /// Hints that these bytes will be read soon.
+    fn read_ahead(&self, _position: u64, _len: u64) {}
+
     /// The descriptor for `sendfile`; `None` if this is not a file of the system.
     fn fd(&self) -> Option<BorrowedFd<'_>>;
 

@@ -27,7 +27,7 @@ use protocol::{
     types::{Offset, ProducerEpoch, ProducerId, Timestamp},
 };
 
-use super::{CleanedTransactions, MarkerFate, OffsetMap};
+use super::{CleanedTransactions, KeyHash, MarkerFate, OffsetMap};
 use crate::producer_state::ProducerStates;
 
 /// The most that a batch may decompress to.
@@ -75,15 +75,22 @@ pub enum Kept {
     Changed(Vec<u8>),
 }
 
-/// Calls `each` with the records of `batch` until it returns `false`.
+/// Calls `each` with the records of `batch`, a few at a time, until it returns `false`.
 ///
 /// # Errors
 /// [`Unreadable`].
-pub fn each_record(batch: &RecordBatch<'_>, mut each: impl FnMut(&Record<'_>) -> bool) -> Result<(), Unreadable> {
+pub fn each_chunk(batch: &RecordBatch<'_>, mut each: impl FnMut(&[Record<'_>]) -> bool) -> Result<(), Unreadable> {
+    const CHUNK: usize = 32;
     let unreadable = |reason: &dyn fmt::Display| Unreadable { base: batch.base_offset, reason: reason.to_string() };
     let body = batch.decompress(DECOMPRESSED_MAX).map_err(|error| unreadable(&error))?;
-    for record in batch.records(&body) {
-        if !each(&record.map_err(|error| unreadable(&error))?) {
+    let mut records = batch.records(&body).peekable();
+    let mut chunk = Vec::with_capacity(usize::try_from(batch.record_count).unwrap_or(0).min(CHUNK));
+    while records.peek().is_some() {
+        chunk.clear();
+        for record in records.by_ref().take(CHUNK) {
+            chunk.push(record.map_err(|error| unreadable(&error))?);
+        }
+        if !each(&chunk) {
             break;
         }
     }
@@ -149,14 +156,16 @@ impl Filter<'_> {
 
         let mut stays = Vec::new();
         let (mut kept, mut tombstones, mut next_delta) = (0, false, 0);
-        each_record(batch, |record| {
-            let stay = is_control || self.record_stays(record, passed);
-            stays.push(stay);
-            kept += i32::from(stay);
-            tombstones |= stay && record.value.is_none();
-            let in_place = (next_delta..=batch.last_offset_delta).contains(&record.offset_delta);
-            next_delta = if in_place { record.offset_delta + 1 } else { i32::MAX };
-            in_place
+        each_chunk(batch, |records| {
+            records.iter().zip(self.map.hash_all(records.iter().map(|record| record.key))).all(|(record, key)| {
+                let stay = is_control || self.record_stays(record, key, passed);
+                stays.push(stay);
+                kept += i32::from(stay);
+                tombstones |= stay && record.value.is_none();
+                let in_place = (next_delta..=batch.last_offset_delta).contains(&record.offset_delta);
+                next_delta = if in_place { record.offset_delta + 1 } else { i32::MAX };
+                in_place
+            })
         })?;
         if next_delta == i32::MAX {
             return Err(Unreadable { base: batch.base_offset, reason: "its offsets are not increasing".to_owned() });
@@ -173,11 +182,11 @@ impl Filter<'_> {
         self.rebuild(batch, &stays, new_horizon.or(horizon)).map(Kept::Changed)
     }
 
-    fn record_stays(&self, record: &Record<'_>, horizon_passed: bool) -> bool {
+    fn record_stays(&self, record: &Record<'_>, key: Option<KeyHash>, horizon_passed: bool) -> bool {
         if record.offset >= self.mapped {
             return true;
         }
-        let Some(key) = record.key else { return false };
+        let Some(key) = key else { return false };
         let is_newest = self.map.get(key).is_none_or(|newest| record.offset >= newest);
         is_newest && (record.value.is_some() || !horizon_passed)
     }
@@ -221,8 +230,8 @@ impl Filter<'_> {
             builder = builder.delete_horizon(horizon);
         }
         let mut stays = stays.iter();
-        each_record(batch, |record| {
-            if stays.next() == Some(&true) {
+        each_chunk(batch, |records| {
+            for record in records.iter().filter(|_| stays.next() == Some(&true)) {
                 builder.append_at(record.offset_delta, record.timestamp, record.key, record.value, record.headers);
             }
             true

@@ -21,8 +21,9 @@ use protocol::{
 use super::{
     CleanError, CleanLimits, Cleanable, CleanedGroup, CleanedTransactions, Filter, LastWrite, OffsetMap, Pace,
     Unreadable,
-    filter::{DECOMPRESSED_MAX, each_record},
+    filter::{DECOMPRESSED_MAX, each_chunk},
     group::{GroupWriter, Target},
+    offset_map::ENTRY_SIZE,
 };
 use crate::{
     LogConfig,
@@ -37,6 +38,9 @@ use crate::{
     segment_list::SegmentList,
     shared::Shared,
 };
+
+/// How far the disk reads ahead of the pass that only looks at headers.
+const READ_AHEAD: u64 = 2 << 20;
 
 /// A segment to read.
 #[derive(Clone, Debug)]
@@ -172,6 +176,8 @@ impl CleanJob {
     fn scan_headers(&mut self, pace: Pace<'_>) -> Result<(Vec<crate::txn_index::AbortedTxn>, u64), CleanError> {
         let Cleanable { first_dirty, bound, .. } = self.input.what;
         let (mut producers, mut aborted, mut records) = (ProducerStates::default(), Vec::new(), 0);
+        // A cleaning may end after about this many records, because its map is full.
+        let keys_max = (self.limits.map_bytes_max / ENTRY_SIZE) as u64;
         for source in &self.input.sources {
             self.go_on(pace, 0)?;
             // Segments after the bound are only read for the markers of open transactions.
@@ -186,7 +192,17 @@ impl CleanJob {
             if let Some(hole) = source.view.holes.first() {
                 return Err(damaged(hole.offsets.start, &hole.flaw));
             }
+            let mut requested = 0;
             loop {
+                // Each uncached header would be a separate disk read, and the next pass reads all bytes anyway.
+                let position = chain.cursor().position;
+                let is_cleaned = source.base < bound && records < keys_max;
+                if is_cleaned && position + READ_AHEAD >= requested && requested < source.size {
+                    let len = READ_AHEAD.min(source.size - requested);
+                    self.go_on(pace, len)?;
+                    file.read_ahead(requested, len);
+                    requested += len;
+                }
                 let found = match chain.step()? {
                     Link::Batch(found) => found,
                     Link::Hole(hole) => return Err(damaged(hole.offsets.start, &hole.flaw)),
@@ -244,12 +260,14 @@ impl CleanJob {
                 let batch = view(&bytes);
                 let base = batch.base_offset;
                 let place = |offset| if bugs::on("keys-by-batch") { base } else { offset };
-                each_record(&batch, |record| {
-                    if record.offset < first_dirty || record.key.is_none_or(|key| map.put(key, place(record.offset))) {
-                        return true;
-                    }
-                    full_at = Some(if bugs::on("cleans-from-batch-start") { base } else { record.offset });
-                    false
+                each_chunk(&batch, |records| {
+                    let mut keyed = records.iter().zip(map.hash_all(records.iter().map(|record| record.key)));
+                    let unmapped = keyed.find(|(record, key)| {
+                        record.offset >= first_dirty && key.is_some_and(|key| !map.put(key, place(record.offset)))
+                    });
+                    full_at =
+                        unmapped.map(|(it, _)| if bugs::on("cleans-from-batch-start") { base } else { it.offset });
+                    full_at.is_none()
                 })?;
                 if full_at.is_some() {
                     break 'sources;

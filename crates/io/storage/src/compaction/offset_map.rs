@@ -10,19 +10,25 @@
 //!
 //! Source: Kafka `SkimpyOffsetMap`.
 
+use std::hint::black_box;
+
 use protocol::types::Offset;
 
 /// The size of an entry in bytes.
 pub const ENTRY_SIZE: usize = size_of::<Entry>();
 
+/// Stands for a key in the map that has [hashed](OffsetMap::hash_all) it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyHash([u64; 2]);
+
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    hash: [u64; 2],
+    hash: KeyHash,
     /// Negative if the entry is empty.
     offset: i64,
 }
 
-const EMPTY: Entry = Entry { hash: [0; 2], offset: -1 };
+const EMPTY: Entry = Entry { hash: KeyHash([0; 2]), offset: -1 };
 
 /// The newest offset of each key.
 #[derive(Debug)]
@@ -51,10 +57,22 @@ impl OffsetMap {
         Self { key: secret, slots: vec![EMPTY; slots], keys_max, keys: 0 }
     }
 
-    /// Sets the offset of `key`, unless it has a higher one. Returns `false` if there is no space for another key.
+    /// Hashes the keys of some records, and loads their slots into the CPU's cache. The map is far larger than that
+    /// cache, and loads that do not depend on each other overlap, while one lookup after another would wait for each.
+    pub fn hash_all<'a>(&self, keys: impl IntoIterator<Item = Option<&'a [u8]>>) -> Vec<Option<KeyHash>> {
+        let hashes: Vec<_> = keys.into_iter().map(|key| key.map(|key| self.hash(key))).collect();
+        black_box(hashes.iter().flatten().fold(0, |all, hash| all ^ self.slots[self.home(*hash)].offset));
+        hashes
+    }
+
+    fn hash(&self, key: &[u8]) -> KeyHash {
+        KeyHash(siphash(self.key, key))
+    }
+
+    /// Sets the offset of a key, unless it has a higher one. Returns `false` if there is no space for another key.
     #[must_use]
-    pub fn put(&mut self, key: &[u8], offset: Offset) -> bool {
-        let (hash, at) = self.find(key);
+    pub fn put(&mut self, hash: KeyHash, offset: Offset) -> bool {
+        let at = self.find(hash);
         let slot = &mut self.slots[at];
         if slot.offset >= 0 {
             slot.offset = slot.offset.max(offset.0);
@@ -68,10 +86,10 @@ impl OffsetMap {
         true
     }
 
-    /// The newest offset of `key`.
+    /// The newest offset of a key.
     #[must_use]
-    pub fn get(&self, key: &[u8]) -> Option<Offset> {
-        let offset = self.slots[self.find(key).1].offset;
+    pub fn get(&self, hash: KeyHash) -> Option<Offset> {
+        let offset = self.slots[self.find(hash)].offset;
         (offset >= 0).then_some(Offset(offset))
     }
 
@@ -93,14 +111,18 @@ impl OffsetMap {
         self.keys as f64 / (bytes_max / ENTRY_SIZE).max(1) as f64
     }
 
-    /// The hash of a key and its slot, or the slot that it would get.
-    fn find(&self, key: &[u8]) -> ([u64; 2], usize) {
-        let hash = siphash(self.key, key);
-        let mut at = (hash[0] % self.slots.len() as u64) as usize;
+    /// Where the search for a key begins.
+    fn home(&self, hash: KeyHash) -> usize {
+        ((u128::from(hash.0[0]) * self.slots.len() as u128) >> 64) as usize
+    }
+
+    /// The slot of a key, or the slot that it would get.
+    fn find(&self, hash: KeyHash) -> usize {
+        let mut at = self.home(hash);
         while self.slots[at].offset >= 0 && self.slots[at].hash != hash {
             at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
         }
-        (hash, at)
+        at
     }
 }
 
@@ -169,13 +191,16 @@ mod tests {
     fn a_full_map_takes_what_it_knows_and_nothing_else() {
         let mut map = OffsetMap::new(10 * ENTRY_SIZE, 0.5, 1000, [1, 2]);
         for key in 0..5u8 {
-            assert!(map.put(&[key], Offset(i64::from(key))));
+            assert!(map.put(map.hash(&[key]), Offset(i64::from(key))));
         }
-        assert!(!map.put(b"another", Offset(9)));
-        assert!(map.put(&[0], Offset(7)) && map.put(&[1], Offset(0)));
-        assert_eq!([map.get(&[0]), map.get(&[1]), map.get(b"another")], [Some(Offset(7)), Some(Offset(1)), None]);
+        assert!(!map.put(map.hash(b"another"), Offset(9)));
+        assert!(map.put(map.hash(&[0]), Offset(7)) && map.put(map.hash(&[1]), Offset(0)));
+        assert_eq!(
+            [map.get(map.hash(&[0])), map.get(map.hash(&[1])), map.get(map.hash(b"another"))],
+            [Some(Offset(7)), Some(Offset(1)), None]
+        );
         let mut least = OffsetMap::new(0, 0.0, 0, [1, 2]);
-        assert!(least.put(b"a", Offset(1)) && !least.put(b"b", Offset(2)));
+        assert!(least.put(least.hash(b"a"), Offset(1)) && !least.put(least.hash(b"b"), Offset(2)));
     }
 
     proptest! {
@@ -187,13 +212,13 @@ mod tests {
             let mut map = OffsetMap::new(usize::MAX, 0.9, puts.len() as u64, secret);
             let mut model = std::collections::BTreeMap::new();
             for (key, offset) in &puts {
-                prop_assert!(map.put(key, Offset(*offset)));
+                prop_assert!(map.put(map.hash(key), Offset(*offset)));
                 let newest = model.entry(key.clone()).or_insert(*offset);
                 *newest = (*newest).max(*offset);
             }
             prop_assert_eq!(map.len(), model.len());
             for (key, offset) in model {
-                prop_assert_eq!(map.get(&key), Some(Offset(offset)));
+                prop_assert_eq!(map.get(map.hash(&key)), Some(Offset(offset)));
             }
         }
     }

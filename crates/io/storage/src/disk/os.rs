@@ -3,6 +3,7 @@
 use std::{
     fs, io,
     io::IoSlice,
+    num::NonZeroU64,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::{Path, PathBuf},
     sync::{
@@ -15,7 +16,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::sorted::SortedSet;
 use rustix::{
-    fs::{Access, FallocateFlags, FlockOperation, Mode, OFlags, StatVfs},
+    fs::{Access, Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfs},
     io::Errno,
     process::{Flock, FlockType, Resource, getrlimit},
 };
@@ -398,6 +399,12 @@ impl DiskFile for OsFile {
             Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
             Err(error) => Err(self.failed("allocate space for", error)),
         }
+    }
+
+    fn read_ahead(&self, position: u64, len: u64) {
+        let _call = blocking::announce();
+        // The read itself reports any error.
+        let _ = rustix::fs::fadvise(&self.fd, position, NonZeroU64::new(len), Advice::WillNeed);
     }
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {
