@@ -25,6 +25,7 @@ mod far;
 #[cfg(feature = "fault")]
 mod fault;
 mod inspect;
+mod loaded;
 mod mounted;
 mod os;
 mod salvage;
@@ -39,6 +40,7 @@ pub use far::FarFiles;
 #[cfg(feature = "fault")]
 pub use fault::{FaultDisk, FaultRule, FileView};
 pub use inspect::{FileId, Inspector, Permission};
+pub(crate) use loaded::LoadBuffers;
 pub use mounted::MountedDisk;
 pub use os::OsDisk;
 pub(crate) use salvage::salvage_exact;
@@ -270,6 +272,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// Hints that these bytes will be read soon.
     fn read_ahead(&self, _position: u64, _len: u64) {}
+
+    /// The bytes from `position` on that are in this process's memory; usually none.
+    fn loaded(&self, _position: u64) -> &[u8] {
+        &[]
+    }
 
     /// The descriptor for `sendfile`; `None` if this is not a file of the system.
     fn fd(&self) -> Option<BorrowedFd<'_>>;

@@ -221,6 +221,10 @@ impl<'a> Walk<'a> {
     fn bytes(&mut self, from: u64, needed: usize) -> Result<&[u8], DiskError> {
         let available = usize::try_from(self.end - from).unwrap_or(usize::MAX);
         let needed = needed.min(available);
+        let loaded = self.file.loaded(from);
+        if loaded.len() >= needed.max(1) {
+            return Ok(&loaded[..loaded.len().min(available)]);
+        }
         let start = from.checked_sub(self.buffered_from).filter(|start| *start <= self.buffer.len() as u64);
         if start.is_none_or(|start| self.buffer.len() - (start as usize) < needed) {
             let chunk = if self.is_near(from) { self.chunk } else { self.chunk_far() };
@@ -298,7 +302,9 @@ impl<'a> Walk<'a> {
     /// The bytes from `from` on that have already been read.
     fn buffered(&self, from: u64) -> &[u8] {
         let start = from.checked_sub(self.buffered_from).and_then(|start| usize::try_from(start).ok());
-        start.and_then(|start| self.buffer.get(start..)).unwrap_or_default()
+        let (read, loaded) =
+            (start.and_then(|start| self.buffer.get(start..)).unwrap_or_default(), self.file.loaded(from));
+        if loaded.len() > read.len() { loaded } else { read }
     }
 
     /// The batch `found`, if its CRC matches. It is not copied if it is in the buffer.

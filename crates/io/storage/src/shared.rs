@@ -20,7 +20,9 @@ use crate::{
     LogDirLimits, MetaProperties,
     cache::{Cache, SegmentFiles},
     checkpoint::{Checkpoint, format_offsets, seal_copy},
-    disk::{Disk, DiskError, DiskFile, Open, TolerantFile, Waiting, is_waiting, replace_file, wait_in_shortage},
+    disk::{
+        Disk, DiskError, DiskFile, LoadBuffers, Open, TolerantFile, Waiting, is_waiting, replace_file, wait_in_shortage,
+    },
     index::{PageStore, PagedIndex},
     journal::Journal,
     log::{AppendError, Damage},
@@ -59,6 +61,7 @@ pub(crate) struct Shared {
     pub(crate) index_pages: Arc<PageStore>,
     /// Aborted transactions of sealed segments.
     pub(crate) aborted: Cache<Arc<[AbortedTxn]>>,
+    pub(crate) load_buffers: Arc<LoadBuffers>,
     pub(crate) books: Mutex<Books>,
     /// Held while a checkpoint is written. Taken before `books`.
     saving: Mutex<()>,
@@ -187,6 +190,7 @@ impl Shared {
             index_pages,
             aborted: Cache::new(limits.index_bytes / 6, |list| SLOT_BYTES + size_of_val(&**list)),
             books: Mutex::default(),
+            load_buffers: Arc::default(),
             saving: Mutex::default(),
             syncing_manifest: Mutex::default(),
             damage: Mutex::default(),

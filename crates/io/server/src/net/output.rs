@@ -100,7 +100,8 @@ impl Output {
         let length = ranges.iter().map(|(_, range)| range.len).sum::<u64>();
         // Followers fetch small ranges of many partitions at once.
         let are_small = !ranges.is_empty()
-            && ranges.iter().all(|(_, range)| range.len <= COPIED_RANGE_MAX && range.file.fd().is_some())
+            && ranges.iter().all(|(_, range)| range.len <= COPIED_RANGE_MAX)
+            && ranges.iter().all(|(_, range)| range.file.fd().is_some() || loaded(range).is_some())
             && self.copied_bytes + length as usize <= COPIED_MAX;
         match if are_small { inline_file_ranges(&bytes, &ranges, length as usize)? } else { None } {
             Some(whole) => {
@@ -185,6 +186,7 @@ impl Output {
             {
                 let count = match front {
                     Chunk::Bytes(bytes, from) => tls.encrypt(&bytes[*from..], buffers)?,
+                    Chunk::File(range) if let Some(bytes) = loaded(range) => tls.encrypt(bytes, buffers)?,
                     Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
                         Some(cold) => return Ok(WriteStatus::NotCached(cold)),
                         None => continue,
@@ -286,6 +288,11 @@ impl Output {
     }
 }
 
+/// The bytes of a range that its verification has left in memory.
+fn loaded(range: &FileRange) -> Option<&[u8]> {
+    range.file.loaded(range.position).get(..range.len as usize)
+}
+
 fn descriptor(range: &FileRange) -> io::Result<BorrowedFd<'_>> {
     range.file.fd().ok_or_else(|| io::ErrorKind::Unsupported.into())
 }
@@ -341,10 +348,12 @@ fn inline_file_ranges(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize
         let head = &bytes[from..*position];
         whole[end..end + head.len()].copy_from_slice(head);
         (from, end) = (*position, end + head.len());
-        let (file, mut read) = (descriptor(range)?, 0);
+        let loaded = loaded(range).unwrap_or_default();
+        whole[end..end + loaded.len()].copy_from_slice(loaded);
+        let mut read = loaded.len();
         while read < range.len as usize {
             let into = &mut whole[end + read..end + range.len as usize];
-            match read_cached(file, into, range.position + read as u64) {
+            match read_cached(descriptor(range)?, into, range.position + read as u64) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(count) => read += count,
                 Err(Errno::AGAIN) => return Ok(None),

@@ -9,7 +9,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use protocol::{bugs, types::Offset};
+use protocol::{bugs, records::HEADER_SIZE, types::Offset};
 
 use super::{Log, LogRead, ReadError, recovery::SMALL_FILE_MAX};
 use crate::{
@@ -97,6 +97,7 @@ impl Log {
             shared: Arc::clone(&self.shared),
             dir: self.dir.clone(),
             file: segment.file(&self.shared, &self.dir)?,
+            loaded: None,
             view: segment.view(Offset::ZERO),
             from,
             until: None,
@@ -149,6 +150,8 @@ pub struct Scrub {
     shared: Arc<Shared>,
     dir: PathBuf,
     file: Arc<dyn DiskFile>,
+    /// The same file after a [`load`](Self::load).
+    loaded: Option<Arc<dyn DiskFile>>,
     pub(super) view: SegmentView,
     from: Cursor,
     /// Where the bytes of a read end.
@@ -175,6 +178,15 @@ impl Scrub {
         }
         let end = inside.map_or(self.view.size, |cursor| cursor.position);
         (end - begin, ScrubCursor { base: self.view.known.base, inside, rewritten: self.rewritten })
+    }
+
+    /// Reads the bytes of a read into memory, for a reader that would copy them anyway. Returns a file that has them
+    /// there, unless memory is short. Call this before [`verify`](Self::verify).
+    pub fn load(&mut self) -> Option<Arc<dyn DiskFile>> {
+        // The next header confirms the last batch.
+        let end = (self.until? + HEADER_SIZE as u64).min(self.view.size);
+        self.loaded = self.shared.load_buffers.load(&self.file, self.from.position..end);
+        self.loaded.clone()
     }
 
     /// Verifies the bytes of a read, and returns whether they may be used.
@@ -210,7 +222,8 @@ impl Scrub {
             Err(_) => self.has_failed = true,
         }
         let is_damaged = !self.view.holes.is_empty();
-        let (found, inside) = self.follow(&self.view, &*self.file, budget).unwrap_or_else(|_| {
+        let file = self.loaded.as_ref().unwrap_or(&self.file);
+        let (found, inside) = self.follow(&self.view, &**file, budget).unwrap_or_else(|_| {
             let followed = self.follow_tolerantly(budget);
             // The index cannot be read at the moment, so nothing is known.
             self.has_failed |= followed.is_err();
@@ -235,7 +248,8 @@ impl Scrub {
         let mut view = self.view.clone();
         view.size = size;
         view.known.is_truncated |= size < self.view.size;
-        let (mut found, inside) = self.follow(&view, &TolerantFile(Arc::clone(&self.file)), budget)?;
+        let (mut found, inside) =
+            self.follow(&view, &TolerantFile(Arc::clone(self.loaded.as_ref().unwrap_or(&self.file))), budget)?;
         found.iter_mut().filter(|hole| hole.positions.end == size).for_each(|hole| hole.positions.end = self.view.size);
         Ok((found, inside))
     }

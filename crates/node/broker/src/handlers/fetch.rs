@@ -93,6 +93,7 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: FetchRequest
         uses_topic_ids: by_id,
         follower,
         is_repair,
+        is_encrypted: node.config.listeners.iter().any(|it| it.protocol.has_tls() && *it.name == *cx.peer.listener),
         rack: consumer_rack(node, &request).filter(|_| !is_replica),
         listener: Arc::clone(&cx.peer.listener),
         permissions: cx.permissions.clone().filter(|_| !is_replica),

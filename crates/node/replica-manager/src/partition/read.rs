@@ -62,6 +62,8 @@ pub struct ReadRequest {
     pub hole_policy: HolePolicy,
     /// Whether the checksums of older batches are verified first.
     pub verifies: bool,
+    /// Whether the records will be encrypted. They pass through memory then, so verified ones stay there.
+    pub is_encrypted: bool,
 }
 
 /// What a reader gets at a hole.
@@ -100,6 +102,7 @@ impl Default for ReadRequest {
             lock_timeout: None,
             hole_policy: HolePolicy::default(),
             verifies: true,
+            is_encrypted: false,
         }
     }
 }
@@ -305,7 +308,13 @@ impl Partition {
     fn read_verified(&self, request: &ReadRequest) -> Result<ReadInfo, ReadError> {
         // After a failed verification, the log knows the hole, and the next read ends before it.
         for _ in 0..VERIFICATIONS_MAX {
-            let (read, verification) = self.lock_with_warm_index(request)?.read(request)?;
+            let (mut read, mut verification) = self.lock_with_warm_index(request)?.read(request)?;
+            if request.is_encrypted
+                && let Some((range, scrub)) = read.range.as_mut().zip(verification.as_mut())
+                && let Some(loaded) = scrub.load()
+            {
+                range.file = loaded;
+            }
             if self.verify(verification) {
                 return Ok(read);
             }

@@ -108,11 +108,15 @@ pub(super) fn content(node: &Node, log: &mut Log) -> Content {
             }
             Err(error) => panic!("at {offset}: {error}"),
         };
-        if let Some(mut scrub) = log.scrub_for_read(&read).unwrap()
-            && !scrub.verify()
-        {
-            log.apply_scrub(&scrub);
-            continue;
+        if let Some(mut scrub) = log.scrub_for_read(&read).unwrap() {
+            // Half of the reads take the path of encrypted connections.
+            if offset.0 % 2 == 1 {
+                scrub.load();
+            }
+            if !scrub.verify() {
+                log.apply_scrub(&scrub);
+                continue;
+            }
         }
         let bytes = read.range.read().unwrap();
         let mut rest = &bytes[..];

@@ -180,3 +180,23 @@ fn a_read_is_rejected_if_its_hole_is_found_before_the_verification() {
     scrub_all(&log);
     assert!(!log.scrub_for_read(&read).unwrap().unwrap().verify());
 }
+
+#[test]
+fn a_loaded_read_takes_its_bytes_from_the_disk_once_and_sends_those_that_it_has_verified() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig::default());
+    (0..100).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    (0..2).for_each(|_| log.age_tail());
+    let mut read = log.read(Offset(10), 1 << 20, log.end(), true).unwrap().unwrap();
+    let (intact, mut scrub) = (read.range.read().unwrap(), log.scrub_for_read(&read).unwrap().unwrap());
+    let before = disk.bytes_read();
+    read.range.file = scrub.load().unwrap();
+    assert!(scrub.verify());
+    disk.flip_bit(&node.path("00000000000000000000.log"), 50 * batch(1).len() - 1, 0);
+    assert!(read.range.read().unwrap() == intact);
+    assert_eq!(disk.bytes_read() - before, read.range.len);
+
+    let mut scrub = log.scrub_for_read(&read).unwrap().unwrap();
+    assert!(scrub.load().is_some() && !scrub.verify());
+}

@@ -57,6 +57,8 @@ pub(super) struct FetchOperation {
     pub follower: Option<BrokerId>,
     /// Whether another replica wants the records for a repair.
     pub is_repair: bool,
+    /// Whether the connection uses TLS.
+    pub is_encrypted: bool,
     /// The consumer's rack, if it may be sent to a follower there.
     pub rack: Option<Box<str>>,
     /// The listener that the request came to.
@@ -304,6 +306,7 @@ impl FetchOperation {
                         verifies: self.follower.is_some()
                             || self.is_repair
                             || partition.config().verifies_consumer_reads,
+                        is_encrypted: self.is_encrypted,
                     };
                     let registered =
                         if register_waiter { partition.register_reader(&request, &self.waiter, *slot) } else { Ok(()) };
