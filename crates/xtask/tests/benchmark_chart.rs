@@ -11,7 +11,11 @@ struct Panel {
 }
 
 const PANELS: [Panel; 4] = [
-    Panel { title: "CPU time per GiB produced (1 MiB requests)", row: "Produce, 1 MiB requests", unit: "s" },
+    Panel {
+        title: "CPU time per million records (production mix)",
+        row: "Production mix: CPU seconds of all brokers per million records",
+        unit: "s",
+    },
     Panel { title: "CPU time per GiB fetched (1 MiB responses)", row: "Fetch, 1 MiB responses", unit: "s" },
     Panel { title: "Memory (10,000 partitions)", row: "Memory (MiB)", unit: "MiB" },
     Panel { title: "Restart to first write (10,000 partitions)", row: "First write after restart (s)", unit: "s" },
@@ -19,7 +23,8 @@ const PANELS: [Panel; 4] = [
 
 /// Column headings in the tables, which also serve as labels and CSS classes.
 const SYSTEMS: [&str; 2] = ["Milena", "Kafka"];
-const CAPTION: &str = "Lower is better. One broker on two cores; Apache Kafka with default settings and a 1 GiB heap.";
+const CAPTION: &str =
+    "Lower is better. Two cores; three brokers in the production mix, otherwise one. Kafka has a 1 GiB heap.";
 
 const MARGIN: usize = 20;
 const PANEL_WIDTH: usize = 380;

@@ -32,6 +32,7 @@ mod floor;
 mod groups;
 mod http;
 mod idle;
+mod java_tools;
 mod lagging;
 mod logins;
 mod mirror;
@@ -62,6 +63,7 @@ mod upserts;
 mod usage;
 mod verified;
 mod wire;
+mod workloads;
 
 use std::time::Duration;
 
@@ -163,6 +165,8 @@ fn main() -> Result<()> {
             Row::Compressed => compressed::run(&mut launches, &cli.load(home))?,
             Row::Lagging => lagging::run(&mut launches, &cli.load(home))?,
             Row::PerfTest => perf_test::run(&mut launches, &cli.load(home))?,
+            Row::Production => workloads::PRODUCTION.run(&mut launches, cli.rounds, cli.pass_seconds(), home)?,
+            Row::ShareGroups => workloads::SHARE_GROUPS.run(&mut launches, cli.rounds, cli.pass_seconds(), home)?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;
                 costs.push(recovery::run(&mut launches, cli.rounds, volume, cli.floor)?);

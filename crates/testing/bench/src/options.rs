@@ -40,9 +40,9 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `compressed`, `console`, `fleet`, `logins`, `objects`, `perf-test`, `quotas`,
-/// `registry`, `repair`, `replication`, `scale`, `soak`, `sql` and `upserts`. An option that none of the rows uses is
-/// rejected.
+/// Without a ROW, runs all of them except `compressed`, `console`, `fleet`, `lagging`, `logins`, `mirror`, `objects`,
+/// `perf-test`, `production`, `quotas`, `registry`, `repair`, `replication`, `scale`, `share-groups`, `soak`, `sql` and
+/// `upserts`. An option that none of the rows uses is rejected.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -126,8 +126,9 @@ pub(crate) struct Cli {
     /// MB/s of the writer in the row neighbours. With three nodes, the disk gets three times as much
     #[arg(long, value_name = "MB/S", default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: u64,
-    /// Length of a pass in the row neighbours, of the whole soak, or of each idle measurement in the rows scale and
-    /// fleet [default: 20 for neighbours; 3600 for soak; 10 for scale and fleet]
+    /// Length of a pass in the rows neighbours, production and share-groups, of the whole soak, or of each idle
+    /// measurement in the rows scale and fleet [default: 20 for neighbours; 60 for production and share-groups; 3600
+    /// for soak; 10 for scale and fleet]
     #[arg(long)]
     seconds: Option<u64>,
     /// Run this many cycles of churn in the row soak, without pauses and with short expiry times, instead of one every
@@ -232,6 +233,7 @@ impl Cli {
             Row::Compressed | Row::Lagging => {
                 Some(&["rounds", "volume", "warm", "connections", "in_flight", "partitions", "tls"])
             }
+            Row::Production | Row::ShareGroups => Some(&["rounds", "seconds"]),
             Row::PerfTest => Some(&["rounds", "volume", "partitions"]),
             _ => None,
         };
@@ -318,6 +320,10 @@ impl Cli {
 
     pub(crate) fn fleet(&self) -> fleet::Plan<'_> {
         fleet::Plan { brokers: self.brokers, replicas: self.replicas, idle: self.idle(), settings: &self.set }
+    }
+
+    pub(crate) fn pass_seconds(&self) -> u64 {
+        self.seconds.unwrap_or(60)
     }
 
     fn idle(&self) -> Duration {

@@ -79,6 +79,10 @@ pub(crate) enum Row {
     Lagging,
     /// Apache Kafka's kafka-producer-perf-test.sh and kafka-consumer-perf-test.sh; needs Java and Maven
     PerfTest,
+    /// Kafka's tools on three nodes with TLS: lz4, 300 partitions, keyed records of 200 bytes, three consumer groups
+    Production,
+    /// Kafka's tools on three nodes with TLS: a share group of four consumers
+    ShareGroups,
     /// Produce, requests of 1 MiB
     #[value(name = "produce-1m")]
     Produce1M,

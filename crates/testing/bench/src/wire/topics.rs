@@ -185,14 +185,23 @@ impl Connection {
     pub(crate) fn set_config(&mut self, topic: Option<&Topic>, name: &str, value: &str) -> Result<()> {
         const TOPIC: i8 = 2;
         const BROKER: i8 = 4;
+        self.alter_config(topic.map_or((BROKER, ""), |topic| (TOPIC, &topic.name)), name, value)
+    }
+
+    pub(crate) fn set_group_config(&mut self, group: &str, name: &str, value: &str) -> Result<()> {
+        const GROUP: i8 = 32;
+        self.alter_config((GROUP, group), name, value)
+    }
+
+    fn alter_config(&mut self, (resource_type, resource): (i8, &str), name: &str, value: &str) -> Result<()> {
         let config = AlterableConfig {
             name: Str::from(name.to_owned()),
             config_operation: 0,
             value: Some(Str::from(value.to_owned())),
         };
         let resource = AlterConfigsResource {
-            resource_type: if topic.is_some() { TOPIC } else { BROKER },
-            resource_name: topic.map_or(Str::default(), |topic| Str::from(topic.name.clone())),
+            resource_type,
+            resource_name: Str::from(resource.to_owned()),
             configs: vec![config],
         };
         let answer = self.call(&IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false })?;
