@@ -60,7 +60,7 @@ impl World {
                 self.checks.coordinators.check(i, node, host.a_disk_failed, &corrupted).or_fail(Check::Coordinators)?;
             }
             if is_cluster {
-                self.checks.quorum.check(i, node).or_fail(Check::Quorum)?;
+                self.checks.quorum.check(i, node, host.has_corrupt_metadata).or_fail(Check::Quorum)?;
             }
         }
         self.run_health_checks().or_fail(Check::Health)?;

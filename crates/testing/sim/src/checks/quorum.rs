@@ -30,7 +30,7 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
-    pub(super) fn check(&mut self, host: usize, node: &Node) -> Result<(), String> {
+    pub(super) fn check(&mut self, host: usize, node: &Node, is_corrupt: bool) -> Result<(), String> {
         let status = node.quorum.status();
         if status.is_active && *self.leaders.entry(status.epoch).or_insert(host) != host {
             return Err(format!("hosts {host} and {} lead in epoch {}", self.leaders[&status.epoch], status.epoch));
@@ -40,15 +40,19 @@ impl Quorum {
             let from = status.log_start.max(*compared);
             *compared = status.high_watermark;
             if from < status.high_watermark {
-                let committed = &mut self.committed;
+                let (committed, mut differs) = (&mut self.committed, false);
                 let compare = |batch: &protocol::records::RecordBatch<'_>| {
                     let header = batch.header();
                     let found = (header.next_offset(), header.partition_leader_epoch, header.crc);
                     let known = committed.entry(header.base_offset).or_insert(found);
+                    differs |= *known != found;
                     if *known == found { Ok(()) } else { Err(format!("{found:?} where {known:?} was committed")) }
                 };
-                let compared = node.quorum.replay(from, status.high_watermark, compare);
-                compared.map_err(|error| format!("host {host}, metadata log: {error}"))?;
+                match node.quorum.replay(from, status.high_watermark, compare) {
+                    // A full disk delays the repair.
+                    Err(_) if is_corrupt && !differs => *compared = from,
+                    replayed => replayed.map_err(|error| format!("host {host}, metadata log: {error}"))?,
+                }
             }
         }
         let offset = node.metadata_offset();
