@@ -89,7 +89,9 @@ impl Binding<'_> {
     fn unqualified(&self) -> String {
         let stem = self.stem();
         let Some(subject) = stem.strip_prefix(SUBJECT_ACL_PREFIX) else { return stem.into_owned() };
-        subject.strip_prefix(':').map_or(subject, |it| it.split_once(':').map_or("", |(_, name)| name)).to_owned()
+        // A prefix that ends within the context, which begins with `:.`, includes every name.
+        let in_context = subject.strip_prefix(":.").or((subject == ":").then_some(""));
+        in_context.map_or(subject, |rest| rest.split_once(':').map_or("", |(_, name)| name)).to_owned()
     }
 
     /// Whether `grant` reaches one of its subjects: through the registry's topic, the subject's topic or the subject.
