@@ -90,7 +90,7 @@ impl Binding<'_> {
         let stem = self.stem();
         let Some(subject) = stem.strip_prefix(SUBJECT_ACL_PREFIX) else { return stem.into_owned() };
         // A prefix that ends within the context, which begins with `:.`, includes every name.
-        let in_context = subject.strip_prefix(":.").or((subject == ":").then_some(""));
+        let in_context = subject.strip_prefix(":.").or(self.prefix().filter(|_| subject == ":").map(|_| ""));
         in_context.map_or(subject, |rest| rest.split_once(':').map_or("", |(_, name)| name)).to_owned()
     }
 

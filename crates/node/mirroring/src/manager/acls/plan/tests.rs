@@ -222,6 +222,7 @@ fn a_subjects_denial_limits_only_the_grants_that_reach_the_subject() {
     let limited = ["orders", "*", SCHEMAS, "_schemas::.eu:orders-value", "order", "logs", "_schemas:logs-value"];
     assert_eq!(limited.map(|name| denial.limits(&on("+a", name))), [true, true, true, true, false, false, false]);
     assert!(on("-a", "_schemas::x:y").limits(&on("+a", "_schemas::.eu::x:y")), "only `:.` begins a context");
+    assert!(on("-a", "_schemas::").limits(&on("+a", "_schemas::.eu::")));
 }
 
 #[test]
