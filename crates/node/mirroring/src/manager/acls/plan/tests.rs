@@ -326,7 +326,8 @@ proptest! {
         let mut mirrors = vec![mirror("dr", if ours.is_empty() { "User:.*" } else { ours }, "active")];
         mirrors.extend(has_other.then(|| mirror("other", other, "active")));
         let (copied, moved) = if copies_registry { (SCHEMAS, "moved") } else { ("t", SCHEMAS) };
-        let members = &["t", "shop.1", copied].map(|it| (it.into(), TopicMirror::new("dr", TopicState::Mirroring))).into();
+        let member = |name: &str| (name.into(), TopicMirror::new("dr", TopicState::Mirroring));
+        let members = &["t", "shop.1", copied].map(member).into();
         let others = &SortedSet::from(["shop.own", "own", "moved", moved].map(Arc::from));
         let own = &others.iter().cloned().chain(is_recreated.then(|| "t".into())).collect();
         let rivals = vec![("back".into(), Patterns::new(rival).unwrap())];
