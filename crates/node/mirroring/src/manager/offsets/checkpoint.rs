@@ -115,10 +115,10 @@ impl Positions {
         };
         let status = partitions.get(&partition).map(Option::as_ref);
         let fault = status.flatten().and_then(|status| status.fault.as_ref()).map(|fault| fault.kind);
-        // These have nothing that this cluster lacks, unless the fault is outdated because the source accepts writes.
+        // These have nothing that this cluster lacks, unless a longer log shows that the fault is outdated.
         let is_longer = status.flatten().zip(end).is_some_and(|(status, end)| end > status.destination_offset);
-        let is_irrelevant = fault == Some(MirrorFaultKind::TopicDeleted)
-            || fault == Some(MirrorFaultKind::SourceIsMirror) && !is_longer;
+        let is_irrelevant =
+            matches!(fault, Some(MirrorFaultKind::SourceIsMirror | MirrorFaultKind::TopicDeleted)) && !is_longer;
         match (status, end) {
             _ if member.is_orphan || !member.is_copying() || is_irrelevant => Standing::Passed,
             _ if fault.is_some_and(MirrorFaultKind::needs_operator) => Standing::Failed,

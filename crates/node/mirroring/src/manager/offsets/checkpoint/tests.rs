@@ -11,6 +11,8 @@ struct Job {
     checkpoints: Checkpoints,
     output: Option<TopicMirror>,
     fault: Option<MirrorFaultKind>,
+    /// How many results the source has beyond our log's end.
+    uncopied: i64,
     /// How many results it had written when it was reset to the start.
     reset_at: i64,
     now: Monotonic,
@@ -23,7 +25,7 @@ impl Job {
         let values: Configs = values.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let (mirror, output) = (MirrorConfig::new("dr", &values).unwrap(), Some(mirroring()));
         let (checkpoints, now) = Default::default();
-        Self { mirror, checkpoints, output, fault: None, reset_at: 0, now, listed: Vec::new() }
+        Self { mirror, checkpoints, output, fault: None, uncopied: 0, reset_at: 0, now, listed: Vec::new() }
     }
 
     /// A round in which the job has committed `offset`, and as many results. Returns the safe offset, and the most
@@ -35,15 +37,15 @@ impl Job {
         checkpoint.groups.commits.insert(("job".into(), "in".into(), 0), commit);
         let mut positions = Positions::default();
         let topics = [
-            ("in", Some(mirroring()), 100, 100, None),
-            ("out", self.output.clone(), self.reset_at + offset, stable_output, self.fault),
+            ("in", Some(mirroring()), 100, 0, 100, None),
+            ("out", self.output.clone(), self.reset_at + offset, self.uncopied, stable_output, self.fault),
         ];
-        for (name, member, end, stable, fault) in topics {
+        for (name, member, end, uncopied, stable, fault) in topics {
             let history = member.as_ref().map(|member| History::of(ID, member));
             checkpoint.ends.insert(name.into(), TopicEnds { history, partitions: [(0, Some(Offset(end)))].into() });
             let status = MirrorPartitionStatus {
                 is_settled: true,
-                destination_offset: Offset(end),
+                destination_offset: Offset(end - uncopied),
                 source_offset: Some(Offset(end)),
                 source_age_ms: Some(0),
                 stable_offsets: Some(Offset(1)..Offset(stable)),
@@ -85,6 +87,16 @@ fn paused_aligning_and_unreachable_topics_are_waited_for() {
         let mut job = Job { output: Some(TopicMirror::new("dr", state)), fault, ..Job::new("") };
         let (safe, omission) = job.round(10, stable);
         assert_eq!((safe, omission.map(|it| it.impact())), (1, Some(Impact::Delay)), "{state}");
+    }
+}
+
+#[test]
+fn a_fault_that_means_nothing_to_copy_is_ignored_once_the_source_has_more() {
+    for kind in [MirrorFaultKind::SourceIsMirror, MirrorFaultKind::TopicDeleted] {
+        let round = |uncopied| Job { fault: Some(kind), uncopied, ..Job::new("") }.round(10, 5);
+        assert_eq!(round(0), (10, None), "{kind:?}");
+        let (safe, omission) = round(5);
+        assert_eq!((safe, omission.map(|it| it.impact())), (1, Some(Impact::Delay)), "{kind:?}");
     }
 }
 
