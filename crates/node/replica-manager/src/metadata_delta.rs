@@ -256,6 +256,7 @@ impl ReplicaManager {
         self.listener.on_removed(partition);
         partition.with_assigned_state(|term| self.led.update(partition, Some(term), None));
         let Some((deleted, effects)) = partition.delete(self.random.uuid(), code) else {
+            self.apply_effects(partition, partition.retire(code));
             return self.stalled.note_deletion(partition, code);
         };
         self.lost_ends.remove(partition.key());

@@ -665,13 +665,17 @@ impl Partition {
     /// produces get `code`. A log that is not open is not recovered for that.
     ///
     /// # Returns
-    /// `None` if the partition is stalled, or a sync is running: call it again. After an error, the directory may or
-    /// may not be gone after a restart.
+    /// `None` if the partition or its log directory is stalled, or a sync is running: call it again. After an error,
+    /// the directory may or may not be gone after a restart.
     pub(crate) fn delete(
         &self,
         unique: Uuid,
         code: ErrorCode,
     ) -> Option<(Result<Option<DeletedDir>, String>, PartitionEffects)> {
+        // The caller applies the metadata for the whole node, and the rename would hang even if the lock is free.
+        if self.dir().is_some_and(|dir| dir.is_suspect()) && !bugs::on("deletion-hangs-in-stalled-dir") {
+            return None;
+        }
         let mut state = self.try_lock(LockTimeout::Short)?;
         let inner = match &mut *state {
             State::Open(inner) if self.is_open() || inner.log.is_suspended() => inner,
@@ -688,17 +692,29 @@ impl Partition {
             return None;
         }
         let deleted = inner.log.delete(unique);
-        let effects = inner.refuse_all(code);
-        // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
-        if !bugs::on("deleted-replica-leads") {
-            (inner.state.is_leader, inner.role) =
-                (false, Role::Follower { high_watermark: inner.role.high_watermark() });
+        Some((deleted.map_err(|error| error.to_string()), inner.retire(code)))
+    }
+
+    /// Stops leading while the [deletion](Self::delete) has to wait. Does nothing if the partition is stalled.
+    pub(crate) fn retire(&self, code: ErrorCode) -> PartitionEffects {
+        match self.try_lock(LockTimeout::Short).as_deref_mut() {
+            Some(State::Open(inner)) => inner.retire(code),
+            _ => PartitionEffects::default(),
         }
-        Some((deleted.map_err(|error| error.to_string()), effects))
     }
 }
 
 impl OpenPartition {
+    /// Ends the role of a replica that this node no longer holds.
+    fn retire(&mut self, code: ErrorCode) -> PartitionEffects {
+        let effects = self.refuse_all(code);
+        // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
+        if !bugs::on("deleted-replica-leads") {
+            (self.state.is_leader, self.role) = (false, Role::Follower { high_watermark: self.role.high_watermark() });
+        }
+        effects
+    }
+
     /// Ends all waiting: produces get `code`, and fetches look again and find the reason.
     fn refuse_all(&mut self, code: ErrorCode) -> PartitionEffects {
         PartitionEffects {

@@ -15,7 +15,7 @@
 //!
 //! | worker | writes | what stops |
 //! |---|---|---|
-//! | `metadata` | deletions of replicas and their offsets | metadata updates; leaderships move, and an active controller resigns after 30 s |
+//! | `metadata` | deletions of replicas and their offsets | metadata updates; leaderships move, and an active controller resigns |
 //! | `timer` | group and transaction timeouts | all group timers |
 //! | `markers` | transaction completions | all transactions that the node coordinates |
 //! | `errands`, or a broker's connection | transaction markers | that coordinator's other markers |

@@ -66,13 +66,14 @@ impl Publisher {
     /// Whether one call of [`in_broker`](Self::in_broker) has lasted too long for an active controller. The time
     /// before the election counts, so a stuck node that wins again soon resigns.
     ///
-    /// A slow decision never counts, because it would be just as slow on the next controller.
-    pub(crate) fn blocks_controller(&self, is_active: bool, now: Monotonic) -> bool {
+    /// A slow decision never counts, because it would be just as slow on the next controller. But a node that
+    /// `is_cut_off` by a stalled disk is known to be stuck, and only another controller can move its leaders.
+    pub(crate) fn blocks_controller(&self, is_active: bool, is_cut_off: bool, now: Monotonic) -> bool {
         let progress = &mut *self.progress.lock();
         progress.blocks_since = progress.is_in_broker.then(|| progress.blocks_since.unwrap_or(now));
         progress.leads_since = is_active.then(|| progress.leads_since.unwrap_or(now));
         progress.leads_since.is_some_and(|since| since.plus_ms(LEADS_MIN_MS) <= now)
-            && progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now)
+            && (is_cut_off || progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now))
     }
 }
 
@@ -83,8 +84,9 @@ mod tests {
     #[test]
     fn only_one_long_call_on_the_active_controller_counts_as_blocking() {
         let publisher = Publisher::default();
-        let blocks =
-            |is_active, seconds: u64| publisher.blocks_controller(is_active, Monotonic(0).plus_ms(seconds * 1000));
+        let blocks = |is_active, seconds: u64| {
+            publisher.blocks_controller(is_active, false, Monotonic(0).plus_ms(seconds * 1000))
+        };
         assert!(!blocks(true, 0) && !blocks(true, 100));
         publisher.in_broker(|| assert!(!blocks(true, 100) && !blocks(true, 129)));
         publisher.in_broker(|| {

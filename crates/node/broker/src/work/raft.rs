@@ -5,7 +5,10 @@
 //!
 //! Source: Kafka `KafkaRaftClientDriver`, `BrokerLifecycleManager`.
 
-use protocol::types::{Monotonic, Now};
+use protocol::{
+    bugs,
+    types::{Monotonic, Now},
+};
 use server_common::Destination;
 
 use super::{Step, ThrottleFn, Worker, flush::Stage};
@@ -19,7 +22,9 @@ impl Node {
     /// # Returns
     /// When to call it again if nothing else happens first.
     pub(super) fn keep_in_touch(&self, now: Now) -> Option<Monotonic> {
-        if self.publisher.blocks_controller(self.quorum.status().is_active && !self.quorum.is_alone(), now.mono) {
+        let is_active = self.quorum.status().is_active && !self.quorum.is_alone();
+        let is_cut_off = self.impairments.is_cut_off(false) && !bugs::on("stalled-controller-stays-active");
+        if self.publisher.blocks_controller(is_active, is_cut_off, now.mono) {
             tracing::warn!(
                 target: LOG_TARGET,
                 "resigning as the active controller: this node's broker is stuck applying a metadata change"

@@ -28,6 +28,10 @@ use crate::{
         a_restore_aborts_the_transactions_whose_end_was_not_copied,
         the_next_commit_of_a_producer_does_not_count_for_what_was_open_on_the_lost_disk,
     },
+    slow_controller::{
+        a_replica_in_a_stalled_directory_is_deleted_only_after_the_stall,
+        an_active_controller_that_is_stuck_on_a_stalled_disk_resigns_within_a_session,
+    },
     tiered_clusters::{
         a_leader_whose_clock_is_hours_ahead_copies_its_segments,
         a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why,
@@ -44,7 +48,7 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 27] = [
+const BUGS: [(&str, fn()); 29] = [
     ("reads-are-not-verified", consumers_get_every_record_although_each_replica_is_corrupt),
     ("segment-list-is-ignored", the_oldest_segment_comes_back_instead_of_moving_the_log_start),
     ("outdated-follower-continues", a_replica_from_an_old_backup_does_not_bring_deleted_keys_back),
@@ -54,6 +58,8 @@ const BUGS: [(&str, fn()); 27] = [
     ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),
     ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),
     ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),
+    ("deletion-hangs-in-stalled-dir", a_replica_in_a_stalled_directory_is_deleted_only_after_the_stall),
+    ("stalled-controller-stays-active", an_active_controller_that_is_stuck_on_a_stalled_disk_resigns_within_a_session),
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),
     ("other-records-count", a_follower_with_other_records_commits_nothing),

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use broker::work::LIST;
 use protocol::{
     ErrorCode,
     messages::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
         delete_topics::DeleteTopicsRequest,
     },
+    types::LeaderEpoch,
 };
+use storage::log_dir::Probe;
 
 use crate::{
     batches::batch,
@@ -136,4 +139,43 @@ fn a_change_that_hangs_on_a_disk_causes_no_election_and_fences_no_broker() {
         let is_unchanged = Arc::ptr_eq(&before.1, &active.image().cluster);
         assert!(is_unchanged, "no broker was fenced in between");
     }
+}
+
+/// Makes a node's log directory look stalled, until the probe is ended.
+fn stall(cluster: &mut Cluster, at: usize) -> Probe {
+    cluster.blocked = Some((cluster.members[at].id, "dir-probe"));
+    cluster.node(at).replicas.dirs.metadata().log_dir.probe()
+}
+
+#[test]
+pub(crate) fn a_replica_in_a_stalled_directory_is_deleted_only_after_the_stall() {
+    let (mut cluster, controller) = cluster();
+    let at = (controller + 1) % 3;
+    let node = Arc::clone(cluster.node(at));
+    create_with_a_record(&mut cluster, at);
+    let replica = Arc::clone(node.replicas.topics.by_name("bills").unwrap().partition(0).unwrap());
+    let probe = stall(&mut cluster, at);
+    cluster.pass(3_000);
+    // The next check would see that the metadata log, which shares the directory, is still being synced.
+    cluster.blocked = Some((node.broker_id, "impairments"));
+    let deletion = DeleteTopicsRequest { topic_names: vec!["bills".into()], timeout_ms: 10_000, ..Default::default() };
+    _ = cluster.node(controller).controller.answer(&deletion, cluster.now);
+    cluster.pass(500);
+    let log_dir = &node.replicas.dirs.metadata().log_dir;
+    let is_stored = || log_dir.partitions().iter().any(|partition| partition.topic == "bills");
+    assert!(node.replicas.topics.by_name("bills").is_none() && is_stored());
+    assert!(replica.check_leader(LeaderEpoch::NONE).is_err(), "it must accept no more records");
+    log_dir.end_probe(probe);
+    cluster.blocked = None;
+    cluster.until("its directory is gone", |_| !is_stored());
+}
+
+#[test]
+pub(crate) fn an_active_controller_that_is_stuck_on_a_stalled_disk_resigns_within_a_session() {
+    let (mut cluster, controller) = cluster();
+    let node = Arc::clone(cluster.node(controller));
+    let _probe = stall(&mut cluster, controller);
+    let _step = LIST.iter().find(|work| work.name == "metadata").expect("it exists").begin_step(&node);
+    cluster.pass(9_000);
+    assert!(cluster.controller().is_some_and(|active| active != controller));
 }

@@ -157,7 +157,8 @@ impl DataDir {
         self.is_impaired.store(is_impaired, Ordering::Relaxed);
     }
 
-    fn is_suspect(&self) -> bool {
+    /// Whether it has failed its latest check.
+    pub(crate) fn is_suspect(&self) -> bool {
         self.is_suspect.load(Ordering::Relaxed)
     }
 
