@@ -6,7 +6,7 @@
 
 use std::io::IoSlice;
 
-use protocol::types::TopicPartition;
+use protocol::types::{Offset, TopicPartition};
 
 use super::{Books, Shared};
 use crate::{
@@ -37,7 +37,10 @@ impl Shared {
         books.manifest.set_list_bounds(partition, bounds);
         books.obsolete += usize::from(before.is_some());
         // The first list adds nothing that a deletion depends on, unless it begins later.
-        if before.is_none_or(|before| !before.has_list && bounds.is_some_and(|it| it.first == before.first)) {
+        let is_first =
+            before.is_none_or(|before| !before.has_list && bounds.is_some_and(|it| it.first == before.first));
+        // Without its purged offset, a copy that leads would let outdated followers keep deleted keys.
+        if is_first && bounds.is_none_or(|it| it.purged == Offset::ZERO) {
             books.is_manifest_sync_due = true;
             return Ok(());
         }

@@ -261,6 +261,21 @@ fn a_log_knows_how_far_it_is_compacted_after_losing_its_list_or_its_end() {
 }
 
 #[test]
+fn a_new_copy_keeps_its_purged_offset_after_a_power_cut_and_the_loss_of_its_list() {
+    for seed in 0..8 {
+        let disk = FaultDisk::new(seed);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config(true));
+        log.note_purged(Offset(3));
+        append_rounds(&mut log, 0..14);
+        sync(&mut log, SyncScope::Checkpoint);
+        let mut node = after_power_cut(&node, &disk);
+        unlink(&node, |name| name == FILE_NAME);
+        assert_eq!(open_replicated(&mut node, config(true)).purged_offset(), Offset(3), "seed {seed}");
+    }
+}
+
+#[test]
 fn an_incomplete_copy_stays_as_clean_as_its_least_compacted_source() {
     let (mut node, config) = (Node::new(&FaultDisk::new(1)), LogConfig { compact: true, ..small() });
     let mut log = node.open(config);
