@@ -21,7 +21,9 @@ pub(super) enum Kind {
     /// An index of [`Ledger::values`].
     Data(usize),
     Commit,
-    Abort,
+    Abort {
+        coordinator_epoch: i32,
+    },
     ProducerReset,
 }
 
@@ -230,7 +232,7 @@ impl Ledger {
         for (_, record) in partition.records(side).collect::<Vec<_>>().into_iter().rev() {
             match record.kind {
                 Kind::Commit => _ = committing.insert(record.producer.0),
-                Kind::Abort => _ = committing.remove(&record.producer.0),
+                Kind::Abort { .. } => _ = committing.remove(&record.producer.0),
                 Kind::ProducerReset => committing = SortedSet::new(),
                 Kind::Data(value) => {
                     let Value { transaction, is_overwritten, is_consumed, .. } = self.values[value];

@@ -241,7 +241,10 @@ impl Regions {
         Ok(match key.filter(|_| is_control).map(ControlRecordType::from_key) {
             None => Kind::Data(self.ledger.value_of(value.unwrap_or_default())?),
             Some(Some(ControlRecordType::Commit)) => Kind::Commit,
-            Some(Some(ControlRecordType::Abort)) => Kind::Abort,
+            Some(Some(ControlRecordType::Abort)) => {
+                let epoch = value.and_then(<[u8]>::last_chunk).ok_or("an abort marker has no coordinator epoch")?;
+                Kind::Abort { coordinator_epoch: i32::from_be_bytes(*epoch) }
+            }
             Some(Some(ControlRecordType::ProducerReset)) => Kind::ProducerReset,
             Some(other) => return Err(format!("an unexpected control record: {other:?}")),
         })

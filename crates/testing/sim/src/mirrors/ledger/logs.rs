@@ -147,10 +147,12 @@ impl Ledger {
         };
         let same = partition.by_offset.get(&record.offset).into_iter().flatten().copied();
         let same: Vec<_> = same.filter(|entry| partition.entries[*entry].record == record).collect();
+        let is_stopped = matches!(partition.sides[term.side].state, None | Some(TopicState::Stopped));
+        // Both clusters may abort a transaction in the same millisecond, which can give them equal markers.
+        let may_be_own = is_stopped && matches!(record.kind, Kind::Abort { .. });
         if let Some(entry) = same.iter().copied().find(follows) {
-            let is_stopped = matches!(partition.sides[term.side].state, None | Some(TopicState::Stopped));
-            if is_stopped && !partition.entries[entry].is_committed_in[term.side] && !self.scenario.may_lose(term.side)
-            {
+            let is_copied = !may_be_own && !partition.entries[entry].is_committed_in[term.side];
+            if is_stopped && is_copied && !self.scenario.may_lose(term.side) {
                 return Err(format!("{record:?} is copied after the stop"));
             }
             self.partitions[term.partition].entries[entry].is_committed_in[term.side] = true;
@@ -158,7 +160,7 @@ impl Ledger {
         }
         let is_foreign = match record.kind {
             Kind::Data(value) => self.values[value].side != term.side,
-            _ => same.iter().any(|entry| !partition.entries[*entry].is_committed_in[term.side]),
+            _ => !may_be_own && same.iter().any(|entry| !partition.entries[*entry].is_committed_in[term.side]),
         };
         if is_foreign && same.is_empty() {
             return Err(format!("{record:?} was never committed in the source"));
