@@ -185,6 +185,24 @@ fn a_truncation_covers_only_the_records_of_earlier_epochs() {
 }
 
 #[test]
+fn a_truncation_that_finds_the_disk_full_leaves_no_high_watermark_beyond_the_end() {
+    let mut suspensions = 0;
+    for (changes, times) in (0..24).flat_map(|changes| [(changes, 1), (changes, 2)]) {
+        let node = TestNode::new();
+        node.topic("t", 1, &[("internal.segment.bytes", "1")]);
+        ["shared", "stranded", "too"].into_iter().for_each(|value| _ = node.produced("t", batch(&[value])));
+        let partition = only_partition(&node);
+        next_epoch(&node.node, &partition, &truncating(1, 1));
+        node.disk.fill_after(changes, times);
+        drop(partition.do_mirror_work(START));
+        suspensions += usize::from(!partition.is_open());
+        (0..times).for_each(|_| node.node.replicas.resume_logs(START));
+        assert!(!partition.is_open() || partition.high_watermark() <= partition.log_end(), "after {changes} changes");
+    }
+    assert!(suspensions > 0);
+}
+
+#[test]
 fn followers_discard_what_a_truncation_covers_and_preserve_anything_else() {
     for offset in [0, 1] {
         let mut cluster = replicated(&[]);

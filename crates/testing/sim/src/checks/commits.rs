@@ -41,9 +41,11 @@ impl World {
         let committed = &mut self.history.ledger.logs[log];
         // The log of a replaced leader may start beyond the end to which an operator has since truncated a mirror.
         let is_replaced = committed.is_mirrored && committed.last_leader_epoch > Some(epoch);
+        // A mirror's skip to the start of its source is lost if no follower repeats it.
+        let is_unconfirmed = is_replaced || committed.is_mirrored && partition.log_start() > partition.high_watermark();
         // The leaders of these trim their logs without a request. `mirrors::ledger` checks that of a mirror.
         if leads && (committed.is_mirrored || [REMOTE_LOG_METADATA, SHARE_GROUP_STATE].contains(&&*committed.name)) {
-            committed.start_at(partition.log_start().0.min(if is_replaced { committed.end() } else { i64::MAX }));
+            committed.start_at(partition.log_start().0.min(if is_unconfirmed { committed.end() } else { i64::MAX }));
         } else if committed.is_size_limited {
             // Each replica applies `retention.bytes` to its own segments.
             committed.start_at(partition.log_start().0.min(committed.end()));
@@ -110,6 +112,14 @@ impl World {
         if let Some(cut) = cut.or(Some(end).filter(is_partial)).filter(|_| leads) {
             self.truncate(log, cut, "committed records truncated for a mirror");
         }
+    }
+
+    /// The truncation that a mirror's leader may have begun when a full disk closed its log. The ledger follows it only
+    /// once the log is open again.
+    pub(super) fn interrupted_truncation(&self, log: usize) -> Option<Truncation> {
+        let committed = &self.history.ledger.logs[log];
+        let leader = committed.is_mirrored.then(|| self.partition_on(committed.last_leader, log)).flatten();
+        leader.filter(|leader| !leader.is_open()).as_deref().and_then(allowed_truncation)
     }
 
     /// Adds the batches below a replica's high watermark.

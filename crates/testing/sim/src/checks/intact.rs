@@ -128,6 +128,7 @@ impl World {
     }
 
     pub(crate) fn check_last_copies(&mut self, log: usize) -> Result<(), String> {
+        let truncation = self.interrupted_truncation(log);
         let (committed, copies) = (&self.history.ledger.logs[log], &mut self.replicas[log]);
         copies.compare(committed);
         let mut is_present = vec![false; committed.end() as usize];
@@ -138,8 +139,16 @@ impl World {
             let mut stopped = self.hosts.iter().zip(&copies.hosts).filter(|(host, _)| may_replay(host));
             stopped.any(|(host, replica)| replica.saved_recovery_point(&host.disk, committed) <= offset)
         };
-        let is_gone =
-            |offset: i64| !is_present[offset as usize] && committed.is_required(offset) && !is_in_journal(offset);
+        let is_truncated = |offset: i64| {
+            let batch = &committed.record(offset).batch;
+            truncation.is_some_and(|it| it.offset.0 < batch.offsets.end && batch.epoch < it.leader_epoch)
+        };
+        let is_gone = |offset: i64| {
+            !is_present[offset as usize]
+                && committed.is_required(offset)
+                && !is_in_journal(offset)
+                && !is_truncated(offset)
+        };
         match (0..committed.end()).find(|offset| is_gone(*offset)) {
             Some(offset) => Err(format!("{}: the last intact copy of offset {offset} is gone", committed.dir_name)),
             None => Ok(()),
