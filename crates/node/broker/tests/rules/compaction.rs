@@ -3,6 +3,7 @@
 use protocol::{
     ErrorCode,
     messages::{
+        alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         incremental_alter_configs::IncrementalAlterConfigsRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -10,7 +11,7 @@ use protocol::{
     },
     records::{BatchBuilder, Compression, CompressionType},
     status::RepairState,
-    types::{Offset, TopicPartition},
+    types::{BrokerId, Offset, TopicPartition},
 };
 use storage::disk::Disk;
 
@@ -208,6 +209,28 @@ pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
     assert_eq!(values_of_a(&mut cluster, 2), []);
     let files = cluster.members[2].disk.list("/data/t-0".as_ref()).expect("a directory");
     assert!(files.iter().all(|file| !file.name.starts_with("milena.outdated-")), "{files:?}");
+}
+
+#[test]
+fn a_value_returns_to_a_follower_if_an_unclean_election_loses_the_value_that_replaced_it() {
+    let mut cluster = replicated_with(&[EAGER, &[("unclean.leader.election.enable", "true")]].concat());
+    // The second node is only needed for the quorum.
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![BrokerId(1), BrokerId(3)]) }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions }];
+    cluster.ask(0, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    write(&mut cluster, 0, "a", Some("kept"));
+    cluster.stop(2);
+    cluster.pass(3000);
+    write(&mut cluster, 0, "a", Some("lost"));
+    (0..3).for_each(|_| write(&mut cluster, 0, "b", Some("1")));
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("lost".to_owned())]);
+    cluster.stop(0);
+    cluster.start(2);
+    cluster.pass(15_000);
+    write(&mut cluster, 2, "b", Some("2"));
+    cluster.start(0);
+    cluster.pass(15_000);
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("kept".to_owned())]);
 }
 
 #[test]

@@ -521,7 +521,13 @@ impl Partition {
         error: ErrorCode,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
-        let (end, committed) = (inner.log.end(), inner.role.high_watermark());
+        let (start, end) = (inner.log.start(), inner.log.end());
+        // Compaction may have removed records in favor of those that are truncated, so the others cannot stay.
+        let starts_over = inner.log.config().compact && !inner.state.is_in_sync;
+        // The saved high watermark can be behind the compacted records.
+        let cleaned = if starts_over { inner.log.clean_to().min(end) } else { Offset::ZERO };
+        let committed = inner.role.high_watermark().max(cleaned);
+        let kept_to = |to: Offset| if starts_over { to.min(start) } else { to };
         let mut lost = 0;
         let truncated = match next {
             Next::Append => return (FetchOutcome::Appended(0), PartitionEffects::default()),
@@ -538,7 +544,7 @@ impl Partition {
                 );
                 inner.log.truncate_committed(to)
             }
-            Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {
+            Next::Truncate(to) if to < committed => inner.log.truncate_preserving(kept_to(to)).inspect(|()| {
                 lost = committed.0.abs_diff(to.0);
                 protocol::mark!("replication.truncates-committed");
                 tracing::error!(
@@ -547,6 +553,7 @@ impl Partition {
                     from = %to,
                     to = %end,
                     known_committed_to = %committed,
+                    copies_log_again = starts_over.then_some(true),
                     "truncating records that the leader does not have, including committed ones; they are saved in \
                      the partition's directory as milena.truncated-*"
                 );
