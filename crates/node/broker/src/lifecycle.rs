@@ -186,6 +186,11 @@ impl BrokerLifecycleManager {
         self.state.lock().heard_at
     }
 
+    /// Whether a heartbeat has gone unanswered. The metadata may then be outdated, long before the session ends.
+    pub(crate) fn has_missed_heartbeat(&self, now: Monotonic) -> bool {
+        self.heard_at().plus_ms(2 * self.interval_ms) < now
+    }
+
     /// Until when this broker cannot be sure that it still leads its partitions. Its session may have ended because the
     /// process was paused or cut off, and it has yet to read the metadata since then. The doubt is temporary: without a
     /// controller, brokers keep serving.

@@ -49,8 +49,9 @@ const DECOMPRESSED_MAX: usize = 64 << 20;
 #[derive(Clone, Copy, Default)]
 struct Part {
     next: Offset,
-    /// Where it ended at the start. Only a leader that knows what is committed says so: the high watermark in a
-    /// response to Fetch may still be lower.
+    leader: Option<BrokerId>,
+    /// Where it ended when we first asked `leader`. Only a leader that knows what is committed says so: the high
+    /// watermark in a response to Fetch may still be lower.
     end: Option<Offset>,
     /// Whether `next` is out of range, for example because the topic was shortened.
     is_cut: bool,
@@ -165,6 +166,7 @@ impl RemoteLogManager {
         let mut changed = Vec::new();
         let leader = |partition: i32| topic.partitions.get(&partition).and_then(|partition| partition.leader);
         let has_changes = progress.hear(self, &mut changed, now, &waker);
+        progress.note_leaders(&leader);
         progress.ask(&leader, outbox, now, &waker);
         progress.write(&leader, outbox, now, &waker);
         // The response to the write may come after the record itself.
@@ -367,6 +369,19 @@ impl Progress {
             }
         }
         outcome
+    }
+
+    /// Forgets the ends that earlier leaders have reported, because they may have been replaced long before.
+    fn note_leaders(&mut self, leader: &dyn Fn(i32) -> Option<BrokerId>) {
+        for index in 0..self.parts.len() as i32 {
+            let part = &mut self.parts[index as usize];
+            if std::mem::replace(&mut part.leader, leader(index)) != part.leader {
+                part.end = None;
+                for (partitions, _) in self.ends.extract_if(.., |(partitions, _)| partitions.contains(&index)) {
+                    partitions.iter().for_each(|index| self.parts[*index as usize].is_asked = false);
+                }
+            }
+        }
     }
 
     /// Asks the leaders of the topic's partitions for more.

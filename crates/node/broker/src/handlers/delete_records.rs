@@ -160,6 +160,10 @@ fn discard(
     let partition = super::find_partition(&node.replicas, cx.permissions.as_ref(), &key, asked.partition_index)?;
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
+    // A discard cannot be undone, and outdated metadata can hide replicas and remote segments that have the records.
+    if !node.quorum.is_alone() && node.controller_clients.lifecycle.has_missed_heartbeat(now.mono) {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);
     let requested = node.replicas.repairs.discard(&partition, offsets.clone(), asked.discard_is_forced);
     requested.map_err(|_| ErrorCode::INVALID_REQUEST)?;

@@ -4,7 +4,7 @@
 //!
 //! Source: Kafka `BrokerMetadataPublisher`.
 
-use metadata::{Delta, config::ResourceType};
+use metadata::{Delta, config::ResourceType, topic_name::REMOTE_LOG_METADATA};
 use protocol::types::{LeaderEpoch, Now, Offset};
 use quorum::{AppendFailed, ControllerStartError, QuorumEvent};
 use server_common::CommittedMetadata;
@@ -156,8 +156,11 @@ impl Node {
         self.coordinators_apply(delta, now);
         self.mirroring.tasks.apply(&self.image(), delta);
         self.note_places();
-        if self.remote.missing_topic(&self.image()).is_some() {
-            // The first topic became tiered, and its copies need `__remote_log_metadata`.
+        let image = self.image();
+        let may_have_new_leader =
+            image.topics.id(REMOTE_LOG_METADATA).is_some_and(|id| delta.partitions_changed.contains_key(&id));
+        // `__remote_log_metadata` is missing when the first topic becomes tiered.
+        if may_have_new_leader || self.remote.missing_topic(&image).is_some() {
             self.remote.metadata.notify_one();
         }
     }

@@ -130,6 +130,20 @@ fn a_repair_waits_for_the_broker_that_may_have_the_last_copy() {
 }
 
 #[test]
+fn a_broker_that_cannot_reach_the_controller_discards_nothing() {
+    let mut cluster = filled();
+    (0..3).for_each(|at| corrupt(&cluster, at, "two"));
+    assert_eq!(fetch(&mut cluster, 0, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    let at = (cluster.controller().expect("there is one") + 1) % 3;
+    // This worker sends the heartbeats.
+    cluster.blocked = Some((cluster.members[at].id, "raft"));
+    cluster.pass(5000);
+    assert_eq!(state(&cluster, at), Some(RepairState::Lost));
+    assert_eq!(discard(&mut cluster, at, 0..5), ErrorCode::INVALID_REQUEST);
+}
+
+#[test]
 fn only_the_offsets_without_any_copy_are_given_up() {
     let mut cluster = filled();
     (0..3).for_each(|at| corrupt(&cluster, at, "two"));
