@@ -56,7 +56,7 @@ impl Log {
             error => TruncateError::NotNow(error),
         })?;
         self.preserved.prefix = Some(TRUNCATED_PREFIX);
-        let truncated = self.truncate_to(to);
+        let truncated = self.truncate_history(to);
         self.preserved.prefix = None;
         truncated
     }

@@ -103,6 +103,11 @@ impl Log {
             self.shared.save(Checkpoint::HighWatermark)
         });
         lowered.map_err(|error| self.shared.to_append_error(&error))?;
+        self.truncate_history(to)
+    }
+
+    /// Truncates committed records, which another history replaces.
+    pub(super) fn truncate_history(&mut self, to: Offset) -> Result<(), TruncateError> {
         if to <= self.start && to < self.end && self.config.tiers.is_none() {
             // Nobody could compare the deleted records, so their open transactions may belong to another history.
             let _waiting = self.begin_cut()?;

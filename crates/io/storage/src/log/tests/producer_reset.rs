@@ -191,15 +191,18 @@ fn truncating_committed_records_lowers_the_saved_high_watermark() {
 
 #[test]
 fn a_truncation_to_the_log_start_forgets_the_transactions_of_deleted_records() {
-    let mut node = Node::new(&FaultDisk::new(1));
-    let mut log = node.open(small());
-    let mut open = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0).transactional();
-    open.append(NOW, None, Some(b"another history"), &[]);
-    for batch in [open.build(), batch(2)] {
-        append(&mut log, &batch).unwrap();
+    for truncate in [Log::truncate_committed, Log::truncate_preserving] {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(small());
+        let mut open =
+            BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0).transactional();
+        open.append(NOW, None, Some(b"another history"), &[]);
+        for batch in [open.build(), batch(2)] {
+            append(&mut log, &batch).unwrap();
+        }
+        log.advance_start(Offset(1)).unwrap();
+        truncate(&mut log, Offset(1)).unwrap();
+        assert_eq!((log.start(), log.end()), (Offset(1), Offset(1)));
+        assert_eq!(log.producers().open_transactions().count(), 0);
     }
-    log.advance_start(Offset(1)).unwrap();
-    log.truncate_committed(Offset(1)).unwrap();
-    assert_eq!((log.start(), log.end()), (Offset(1), Offset(1)));
-    assert_eq!(log.producers().open_transactions().count(), 0);
 }
