@@ -51,8 +51,8 @@ impl Partition {
         let high_watermark = inner.role.high_watermark().clamp(inner.log.local_start(), inner.log.end());
         if inner.role.leader().is_some() {
             inner.log.begin_epoch(inner.state.epoch);
-            // The failed change may have been the truncation of a mirror topic. If nothing is gone, the leader keeps its
-            // state, because an ISR change may still be pending.
+            // The failed change may have been the truncation of a mirror topic. If nothing is gone, the leader keeps
+            // its state, because an ISR change may still be pending.
             if inner.log.end() != end || inner.role.high_watermark() > end {
                 inner.role =
                     Role::Leader(Box::new(config.leader(&self.topic, &inner.state, &inner.log, high_watermark)));
