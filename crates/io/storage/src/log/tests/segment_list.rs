@@ -265,13 +265,16 @@ fn a_new_copy_keeps_its_purged_offset_after_a_power_cut_and_the_loss_of_its_list
     for seed in 0..8 {
         let disk = FaultDisk::new(seed);
         let mut node = Node::new(&disk);
-        let mut log = node.open(config(true));
+        let mut log = node.open(small());
+        log.begin_epoch(LeaderEpoch(2));
+        while log.segment_bases().len() < 3 {
+            append(&mut log, &batch(3)).unwrap();
+        }
         log.note_purged(Offset(3));
-        append_rounds(&mut log, 0..14);
         sync(&mut log, SyncScope::Checkpoint);
         let mut node = after_power_cut(&node, &disk);
         unlink(&node, |name| name == FILE_NAME);
-        assert_eq!(open_replicated(&mut node, config(true)).purged_offset(), Offset(3), "seed {seed}");
+        assert_eq!(open_replicated(&mut node, small()).purged_offset(), Offset(3), "seed {seed}");
     }
 }
 
