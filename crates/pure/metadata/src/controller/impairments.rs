@@ -63,8 +63,9 @@ impl Impairments {
     /// The condition of a broker's replica.
     pub(super) fn condition(&self, broker: BrokerId, partition: &PartitionImage) -> Condition {
         let covers = |report: &&ImpairmentReport| match partition.directory(broker) {
-            // An old `metadata.version` does not record directories.
-            None | Some(directory::MIGRATING) => true,
+            // An old `metadata.version` does not record directories. A new replica stays unassigned while a deleted
+            // topic of the same name is still in the stalled directory.
+            None | Some(directory::MIGRATING | directory::UNASSIGNED) => true,
             Some(id) => report.directory_id.is_zero() || report.directory_id == id,
         };
         let stalls = self.stalls(broker).filter(covers).map(condition_of);

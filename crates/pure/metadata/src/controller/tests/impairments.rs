@@ -81,6 +81,17 @@ fn only_the_replicas_in_a_stalled_directory_are_affected() {
 }
 
 #[test]
+fn a_replica_that_has_no_directory_yet_is_affected_by_any_stall() {
+    let mut world = World::of(3);
+    let request = BrokerRegistrationRequest { log_dirs: vec![DIRECTORY, Uuid([0xe1; 16])], ..registration(1, -1) };
+    let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
+    world.apply(outcome);
+    world.create_on("t", &[&[1, 2, 3]]);
+    report_dir(&mut world, 1, 1, DIRECTORY, Impaired);
+    assert_eq!(after(&mut world, SETTLING_MS), (2, vec![2, 3]));
+}
+
+#[test]
 fn a_stall_on_all_brokers_moves_nothing_when_it_begins_or_ends() {
     let mut world = world();
     for (condition, order) in [(Impaired, [1, 2, 3]), (Recovering, [3, 2, 1]), (Healthy, [3, 2, 1])] {
