@@ -186,9 +186,9 @@ impl BrokerLifecycleManager {
         self.state.lock().heard_at
     }
 
-    /// Whether a heartbeat has gone unanswered. The metadata may then be outdated, long before the session ends.
-    pub(crate) fn has_missed_heartbeat(&self, now: Monotonic) -> bool {
-        self.heard_at().plus_ms(2 * self.interval_ms) < now
+    /// Stricter than [`is_in_touch`](Self::is_in_touch): one missed heartbeat is enough to doubt the metadata.
+    pub(crate) fn has_current_metadata(&self, now: Monotonic) -> bool {
+        self.is_in_touch(now) && now <= self.heard_at().plus_ms(2 * self.interval_ms)
     }
 
     /// Until when this broker cannot be sure that it still leads its partitions. Its session may have ended because the

@@ -141,6 +141,15 @@ fn a_broker_that_cannot_reach_the_controller_discards_nothing() {
     cluster.pass(5000);
     assert_eq!(state(&cluster, at), Some(RepairState::Lost));
     assert_eq!(discard(&mut cluster, at, 0..5), ErrorCode::INVALID_REQUEST);
+
+    // The first response after the end of its session does not mean that it has read the metadata.
+    cluster.pass(10_000);
+    let heard_at = |cluster: &Cluster| cluster.node(at).controller_clients.lifecycle.heard_at();
+    let before = heard_at(&cluster);
+    cluster.blocked = None;
+    cluster.until("a heartbeat", |cluster| heard_at(cluster) > before);
+    assert_eq!(state(&cluster, at), Some(RepairState::Lost));
+    assert_eq!(discard(&mut cluster, at, 0..5), ErrorCode::INVALID_REQUEST);
 }
 
 #[test]
@@ -153,6 +162,8 @@ fn only_the_offsets_without_any_copy_are_given_up() {
     cluster.stop(0);
     cluster.start(0);
     cluster.until("the same loss after a restart", |cluster| state(cluster, 0) == Some(RepairState::Lost));
+    // A broker that has just started doubts its metadata.
+    cluster.pass(3000);
     for at in 0..3 {
         assert_eq!(discard(&mut cluster, at, 0..5), ErrorCode::NONE);
     }

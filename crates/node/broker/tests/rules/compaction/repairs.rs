@@ -202,6 +202,8 @@ fn the_lost_ranges_of_a_restored_segment_can_be_discarded_one_after_the_other() 
     (0..3).for_each(|at| cluster.start(at));
     cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
     for offsets in [0..2, 3..4] {
+        // A broker that has just started doubts its metadata.
+        cluster.pass(3000);
         assert_eq!(discard_in(&mut cluster, 0, "t", offsets), ErrorCode::NONE);
         cluster.pass(2000);
     }
