@@ -521,13 +521,10 @@ impl Partition {
         error: ErrorCode,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
-        let (start, end) = (inner.log.start(), inner.log.end());
-        // Compaction may have removed records in favor of those that are truncated, so the others cannot stay.
-        let starts_over = inner.log.config().compact && !inner.state.is_in_sync;
+        let (end, is_in_sync) = (inner.log.end(), inner.state.is_in_sync);
         // The saved high watermark can be behind the compacted records.
-        let cleaned = if starts_over { inner.log.clean_to().min(end) } else { Offset::ZERO };
-        let committed = inner.role.high_watermark().max(cleaned);
-        let kept_to = |to: Offset| if starts_over { to.min(start) } else { to };
+        let cleaned = if inner.log.config().compact && !is_in_sync { inner.log.clean_to() } else { Offset::ZERO };
+        let committed = inner.role.high_watermark().max(cleaned.min(end));
         let mut lost = 0;
         let truncated = match next {
             Next::Append => return (FetchOutcome::Appended(0), PartitionEffects::default()),
@@ -544,20 +541,29 @@ impl Partition {
                 );
                 inner.log.truncate_committed(to)
             }
-            Next::Truncate(to) if to < committed => inner.log.truncate_preserving(kept_to(to)).inspect(|()| {
-                lost = committed.0.abs_diff(to.0);
-                protocol::mark!("replication.truncates-committed");
-                tracing::error!(
-                    target: LOG_TARGET,
-                    partition = ?self,
-                    from = %to,
-                    to = %end,
-                    known_committed_to = %committed,
-                    copies_log_again = starts_over.then_some(true),
-                    "truncating records that the leader does not have, including committed ones; they are saved in \
-                     the partition's directory as milena.truncated-*"
-                );
-            }),
+            Next::Truncate(to) if to < committed => {
+                // Compaction may have removed records in favor of those that are truncated, so the others cannot stay.
+                let starts_over = !is_in_sync && inner.log.may_have_compacted_beyond(to);
+                let truncated = if starts_over {
+                    inner.log.restart_preserving(now.wall)
+                } else {
+                    inner.log.truncate_preserving(to)
+                };
+                truncated.inspect(|()| {
+                    lost = committed.0.abs_diff(to.0);
+                    protocol::mark!("replication.truncates-committed");
+                    tracing::error!(
+                        target: LOG_TARGET,
+                        partition = ?self,
+                        from = %to,
+                        to = %end,
+                        known_committed_to = %committed,
+                        copies_log_again = starts_over.then_some(true),
+                        "truncating records that the leader does not have, including committed ones; they are saved \
+                         in the partition's directory as milena.truncated-*"
+                    );
+                })
+            }
             Next::Truncate(to) => {
                 if to < end {
                     protocol::mark!("replication.truncates-divergence");
