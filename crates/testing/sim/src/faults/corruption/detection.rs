@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use protocol::records::HEADER_SIZE;
 
-use super::{BASE_OFFSET, Change, SegmentFaults, Target, hole_around, offsets_of};
+use super::{BASE_OFFSET, Change, LEADER_EPOCH, SegmentFaults, Target, hole_around, offsets_of};
 use crate::{
     segments::{Batch, Replica, overlap},
     world::World,
@@ -49,15 +49,21 @@ impl World {
         }
     }
 
-    /// `None` if the change may move a batch to other offsets, and no checksum would reveal it.
+    /// `None` if the change may move a batch to other offsets or epochs, and no checksum would reveal it.
     fn faults_after(&self, host: usize, log: usize, target: &Target) -> Option<SegmentFaults> {
         let (committed, replica) = (&self.history.ledger.logs[log], &self.replicas[log].hosts[host]);
         let (segment, written) = (&replica.segments[target.segment], target.change.written());
         let mut faults = replica.faults_of(segment);
-        let hits_base_offset =
-            |batch: &Batch| overlap(&written, &(batch.bytes.start..batch.bytes.start + BASE_OFFSET.end));
-        let moves_batch = matches!(target.change, Change::Flip { .. } | Change::Zero(_))
-            && segment.batches.iter().any(hits_base_offset);
+        let alters = |field: Range<usize>| {
+            let hits =
+                |batch: &Batch| overlap(&written, &(batch.bytes.start + field.start..batch.bytes.start + field.end));
+            matches!(target.change, Change::Flip { .. } | Change::Zero(_)) && segment.batches.iter().any(hits)
+        };
+        // The last batches of a backup may be newer than its leader epochs, so a later epoch looks genuine there.
+        if faults.has_lost_end && matches!(target.change, Change::Flip { .. }) && alters(LEADER_EPOCH) {
+            return None;
+        }
+        let moves_batch = alters(BASE_OFFSET);
         // Only the segment list records offset gaps, and the last segments of a backup may be newer than its list.
         let may_fill_gap = moves_batch && committed.may_have_gaps();
         if moves_batch && replica.unlisted.contains(&segment.file.inode) || may_fill_gap && faults.has_lost_end {
