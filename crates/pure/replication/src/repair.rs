@@ -434,9 +434,11 @@ impl Search {
 
     /// An in-sync replica that has trimmed some of the missing offsets, and the end of those. `None` while another
     /// source may still have them, because a log start that an earlier release left can also hide a loss.
+    ///
+    /// A mirror's source does not count. It may be gone for good, or be waiting for this log during a failback.
     #[must_use]
     pub fn trimmed(&self) -> Option<(BrokerId, Offset)> {
-        let (id, start) = self.trimmed_to.filter(|_| self.unavailable.is_empty())?;
+        let (id, start) = self.trimmed_to.filter(|_| self.unavailable.iter().all(|it| *it == Source::Mirror))?;
         let last = self.missing().into_iter().rfind(|hole| hole.start < start)?;
         Some((id, last.end.min(start)))
     }

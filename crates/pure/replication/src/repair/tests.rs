@@ -288,20 +288,23 @@ fn only_a_verified_log_start_shows_that_a_hole_was_trimmed() {
 }
 
 #[test]
-fn a_hole_is_not_trimmed_while_a_source_may_have_it() {
+fn a_hole_is_not_trimmed_while_this_cluster_may_have_it() {
     let wanted = Wanted {
         holes: Vec::from([Offset(2)..Offset(4)]),
         log_start: Offset(0),
         compaction: None,
         ..Wanted::default()
     };
-    for (other, expected) in
-        [(Response::Unavailable, None), (Response::Lacks { until: Offset(9) }, Some((BrokerId(0), Offset(4))))]
-    {
-        let mut search = Search::new(wanted.clone(), Mode::Merge, vec![replica(0), replica(1)]);
+    for (source, response, is_trimmed) in [
+        (replica(1), Response::Unavailable, false),
+        (Source::RemoteStore, Response::Unavailable, false),
+        (Source::Mirror, Response::Unavailable, true),
+        (replica(1), Response::Lacks { until: Offset(9) }, true),
+    ] {
+        let mut search = Search::new(wanted.clone(), Mode::Merge, vec![replica(0), source]);
         search.take(Response::Trimmed { log_start: Offset(8) }, &Exact);
-        search.take(other, &Exact);
-        assert_eq!(search.trimmed(), expected);
+        search.take(response, &Exact);
+        assert_eq!(search.trimmed(), is_trimmed.then_some((BrokerId(0), Offset(4))), "{source:?}");
     }
 }
 
