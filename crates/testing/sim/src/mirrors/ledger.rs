@@ -3,7 +3,10 @@
 //! The records of a partition form a tree: each has as its parent the record that preceded it where it was produced. A
 //! log holds one history exactly if it is a path in that tree. Compaction and retention do not change the tree.
 
-use metadata::mirror::{TopicMirror, TopicState, Truncation};
+use metadata::{
+    image::TopicImage,
+    mirror::{TopicMirror, TopicState, Truncation},
+};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, ProducerEpoch, ProducerId, Timestamp},
@@ -69,6 +72,9 @@ struct Replicas {
     state: Option<TopicState>,
     /// Whether the cluster may no longer commit records of its own producers.
     is_fenced: bool,
+    /// Whether the topic became read-only while a replica outside the ISR could still be elected. That replica may be
+    /// an isolated leader with unacknowledged writes. Only refusing to leave a degraded cluster would rule that out.
+    may_commit_late: bool,
     truncations: Vec<Truncation>,
     /// Whether the leader's log could not be read the last time, so that the records it has acknowledged are unknown.
     is_unreadable: bool,
@@ -150,13 +156,17 @@ impl Ledger {
     }
 
     /// Notes a cluster's newest `milena.mirror`.
-    pub(super) fn set_state(&mut self, side: Side, mirror: Option<&TopicMirror>) {
+    pub(super) fn set_state(&mut self, side: Side, mirror: Option<&TopicMirror>, topic: Option<&TopicImage>) {
         for (index, partition) in (0..).zip(&mut self.partitions) {
             let replicas = &mut partition.sides[side];
+            if replicas.state == Some(TopicState::LogAlignment) {
+                let image = topic.and_then(|topic| topic.partitions.get(&index));
+                replicas.may_commit_late |= image.is_some_and(|it| !it.eligible_leader_replicas.is_empty());
+            }
             replicas.state = mirror.map(|mirror| mirror.state_of(index));
             match replicas.state {
                 Some(TopicState::Mirroring | TopicState::Paused) => replicas.is_fenced = true,
-                Some(TopicState::Stopped) | None => replicas.is_fenced = false,
+                Some(TopicState::Stopped) | None => (replicas.is_fenced, replicas.may_commit_late) = (false, false),
                 Some(TopicState::LogAlignment | TopicState::Stopping) => {}
             }
         }

@@ -129,7 +129,7 @@ impl Regions {
             return;
         }
         cluster.mirror.clone_from(&mirror);
-        self.ledger.set_state(side, mirror.as_ref());
+        self.ledger.set_state(side, mirror.as_ref(), cluster.image.1.topics.by_name(TOPIC).map(|it| &**it));
         if let Some(mirror) = mirror {
             self.note(side, format_args!("milena.mirror: {mirror}"));
             for (partition, truncation) in &mirror.truncations {
@@ -229,6 +229,8 @@ impl Regions {
 
     fn read_committed(&self, log: &CommittedLog, from: i64) -> Result<Vec<Stored>, String> {
         let records = (from..log.end()).map(|offset| (offset, log.record(offset))).filter(|(_, record)| !record.is_gap);
+        // An offset that was discarded before its commit has no batch.
+        let records = records.filter(|(_, record)| record.batch.epoch != LeaderEpoch::NONE);
         let stored = records.map(|(offset, record)| {
             let kind = self.kind_of(record.is_marker, record.key.as_deref(), record.value.as_deref())?;
             let (producer, timestamp) = (record.batch.producer, record.timestamp);

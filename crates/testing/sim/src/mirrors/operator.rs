@@ -79,8 +79,8 @@ pub(super) struct Operator {
     steps: VecDeque<Step>,
     /// The group's offsets at the source before a planned stop.
     offsets: [i64; PARTITIONS],
-    /// Whether that stop has listed the group as not copied.
-    is_group_listed: bool,
+    /// Whether the group may resume before those offsets.
+    may_repeat_input: bool,
     /// Whether it has decided about a last planned stop after the faults.
     has_ended: bool,
 }
@@ -327,7 +327,12 @@ impl Operator {
             self.steps[0] = Step::CatchUp { deadline_ns, stop };
             return Ok(Some(Action::Sleep(2 * POLL_NS)));
         }
-        self.is_group_listed = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
+        let is_listed = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
+        // The source passes its alignment this early only if an isolated broker here has told it that we do not mirror
+        // it. Our lower offsets may then have replaced its own.
+        let is_mutual =
+            regions.clusters[other(side)].mirror.as_ref().is_some_and(|it| it.is_copying() && it.aligned_at.is_some());
+        self.may_repeat_input = is_listed || is_mutual;
         if !regions.clusters[other(side)].is_writable() {
             regions.ledger.fence(other(side));
         }
@@ -356,7 +361,7 @@ impl Operator {
             Step::VerifyOffset(partition) => {
                 let (offset, at_source) = (fetched_offset(frame)?, self.offsets[partition]);
                 if let Some(offset) =
-                    offset.filter(|it| *it < at_source && !regions.scenario.is_lossy && !self.is_group_listed)
+                    offset.filter(|it| *it < at_source && !regions.scenario.is_lossy && !self.may_repeat_input)
                 {
                     let name = NAMES[self.side];
                     return Err(format!("{name}: the group resumes {TOPIC}-{partition} at {offset}, not {at_source}"));

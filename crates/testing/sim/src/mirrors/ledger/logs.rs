@@ -188,7 +188,8 @@ impl Ledger {
         let replicas = &self.partitions[term.partition].sides[term.side];
         let is_mirroring = matches!(replicas.state, Some(TopicState::Mirroring | TopicState::Paused));
         // An unclean leader commits whatever it had appended long ago.
-        if (is_mirroring || is_data && replicas.is_fenced) && !self.scenario.may_lose(term.side) {
+        let may_be_late = replicas.may_commit_late || self.scenario.may_lose(term.side);
+        if (is_mirroring || is_data && replicas.is_fenced) && !may_be_late {
             return Err(format!("{record:?} is written to a read-only topic"));
         }
         // A producer reset ends deduplication.
