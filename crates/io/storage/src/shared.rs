@@ -470,6 +470,8 @@ impl Shared {
             Change::Made(partition, _) => books.dirs.insert(partition.clone()),
             Change::Removed(partition) => {
                 books.obsolete += 1;
+                // Otherwise, a replica that is assigned here again could look as if it had lost its records.
+                books.is_manifest_sync_due = true;
                 books.vacate(partition);
                 books.dirs.remove(partition)
             }

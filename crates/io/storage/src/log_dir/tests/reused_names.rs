@@ -95,6 +95,22 @@ fn what_an_earlier_topic_of_the_name_left_is_no_holding_of_the_next() {
 }
 
 #[test]
+fn a_deleted_replica_is_not_missed_after_a_checkpoint_and_a_power_failure() {
+    for seed in 0..20 {
+        let disk = formatted(seed);
+        let dir = open(&disk);
+        dir.begin(None, Uuid([1; 16])).unwrap();
+        let mut log = open_log(&dir, 0).unwrap();
+        assert!(append(&mut log) && sync(&mut log));
+        dir.save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+        log.delete(Uuid([9; 16])).unwrap();
+        dir.save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+        disk.crash();
+        assert_eq!(restarted(&disk).holding(&partition(0), Uuid([5; 16])), Holding::Nothing, "seed {seed}");
+    }
+}
+
+#[test]
 fn synced_records_of_a_recreated_topic_survive_a_power_failure() {
     let removals: [fn(&FaultDisk, &LogDir, Log); 3] = [
         |_, _, mut log| drop(log.delete(Uuid([9; 16])).unwrap()),
