@@ -74,7 +74,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usi
     let (rate, _) = RATE;
     let title =
         format!("A cluster of three nodes, each with a copy, acks=all: CPU of all brokers; {rate} records a second");
-    table::compare(&title, &columns, &written);
+    table::compare(&title, &columns, &written)?;
     let columns = [
         column("CPU ms per 1,000 records beside 10", 1),
         column("beside all", 1),
@@ -82,7 +82,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usi
         column("resident MiB of a node", 0),
         column("led again after kill -9, s", 2),
     ];
-    table::compare(&format!("The same with {idle_partitions} partitions that nobody uses"), &columns, &many);
+    table::compare(&format!("The same with {idle_partitions} partitions that nobody uses"), &columns, &many)?;
     Ok(())
 }
 

@@ -42,13 +42,13 @@ impl Commits {
         Ok(())
     }
 
-    pub(crate) fn print(&self) {
+    pub(crate) fn print(&self) -> Result<()> {
         let title = format!("Commits: {COMMITS} of one offset each, {COMMITTERS} clients with one request at a time");
         let columns = [
             Column { head: "commits per second", digits: 0, better: Better::More },
             Column { head: "broker CPU, s", digits: 2, better: Better::Less },
         ];
-        table::compare(&title, &columns, &self.0);
+        table::compare(&title, &columns, &self.0)
     }
 }
 

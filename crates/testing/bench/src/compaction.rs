@@ -83,7 +83,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bo
         Column { head: "CPU s/GiB read", digits: 3, better: Better::Less },
         Column { head: "MB/s", digits: 0, better: Better::More },
     ];
-    table::compare(&title, &columns, &measured);
+    table::compare(&title, &columns, &measured)?;
     Ok(Cost::new("compaction", &measured, 0))
 }
 

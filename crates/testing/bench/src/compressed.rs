@@ -65,7 +65,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>) -> Result<()> {
             Column { head: "broker CPU s/GiB", digits: 3, better: Better::Less },
             Column { head: "MB/s", digits: 0, better: Better::More },
         ];
-        table::compare(&title, &columns, &measured);
+        table::compare(&title, &columns, &measured)?;
     }
     Ok(())
 }

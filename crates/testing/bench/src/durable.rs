@@ -56,7 +56,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
             "Durable: batches of {} KiB per second, one at a time each, acknowledged when they survive {promise}",
             BATCH >> 10
         );
-        table::compare(&title, &columns, measured);
+        table::compare(&title, &columns, measured)?;
     }
     Ok(())
 }

@@ -89,10 +89,9 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, floor: Option<&Path>) 
         });
         let columns = heads.iter().flatten().map(|head| Column { head, digits: 2, better: Better::Less });
         let title = format!("Groups with the {name} protocol: until all members have their partitions");
-        table::compare(&title, &columns.collect::<Vec<_>>(), measured);
+        table::compare(&title, &columns.collect::<Vec<_>>(), measured)?;
     }
-    commits.print();
-    Ok(())
+    commits.print()
 }
 
 /// What a member has at the moment.

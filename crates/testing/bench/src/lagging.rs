@@ -46,7 +46,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>) -> Result<()> {
         thread::sleep(FRESH);
         let measured = measure(&contenders, &name, &payload, load)?;
         let columns = [Column { head: "broker CPU s/GiB", digits: 3, better: Better::Less }];
-        table::compare(&format!("Lagging reads: batches of {size} bytes, fetches of 1 MiB"), &columns, &measured);
+        table::compare(&format!("Lagging reads: batches of {size} bytes, fetches of 1 MiB"), &columns, &measured)?;
         for system in &systems {
             let mut connection = Connection::open(&system.target)?;
             let topic = connection.find_topic(&name)?;

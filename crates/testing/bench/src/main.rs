@@ -46,6 +46,7 @@ mod quotas;
 mod recovery;
 mod registry;
 mod repair;
+mod results;
 mod rows;
 mod scale;
 mod secured;
@@ -125,7 +126,11 @@ fn main() -> Result<()> {
     };
     // A wrong address must not show only after an hour of other rows.
     running()?;
-    println!("{}", usage::machine()?);
+    println!("{}, load {}", usage::machine()?, usage::load_average()?);
+    if let Some(path) = &cli.results {
+        let [milena] = &cli.milena[..] else { anyhow::bail!("--results needs exactly one --milena") };
+        results::begin(path, milena)?;
+    }
 
     let (data, own): (Vec<Row>, Vec<Row>) = cli.rows().iter().partition(|row| row.is_data());
     let floor = cli.floor.then_some(home.as_path());

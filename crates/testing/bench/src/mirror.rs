@@ -90,7 +90,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>) -> Result<()> {
         "Copying lz4 batches",
         &columns.map(|(head, digits)| Column { head, digits, better: Better::Less }),
         &measured,
-    );
+    )?;
     drop(mirror_maker);
 
     let wide = Connection::open(&source.targets[0])?

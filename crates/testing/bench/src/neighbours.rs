@@ -165,6 +165,5 @@ pub(crate) fn run(launches: &mut [Launch], running: Option<System>, plan: &Plan<
             }
         }
     }
-    report::print(&contenders, plan, launches.iter().any(|launch| launch.certificates.is_some()));
-    Ok(())
+    report::print(&contenders, plan, launches.iter().any(|launch| launch.certificates.is_some()))
 }

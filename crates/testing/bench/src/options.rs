@@ -155,6 +155,9 @@ pub(crate) struct Cli {
     /// Replicas on all brokers together in the row fleet, three for each partition
     #[arg(long, default_value_t = 100_000)]
     replicas: usize,
+    /// Also append all passes of each comparison to this file, as JSON Lines
+    #[arg(long, value_name = "FILE")]
+    pub(crate) results: Option<PathBuf>,
     /// Directory for the brokers' files, removed at the end [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) home: Option<PathBuf>,
@@ -224,6 +227,9 @@ impl Cli {
 
     /// Whether a row uses the option that has this name as a field.
     fn uses(&self, row: Row, option: &str) -> bool {
+        if option == "results" {
+            return row.is_comparison();
+        }
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         let only: Option<&[&str]> = match row {

@@ -92,7 +92,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>) -> Result<()> {
             &format!("{} {}", test.tool().script(), test.arguments(address, "perf", load)),
             &test.columns(),
             measured,
-        );
+        )?;
     }
     Ok(())
 }

@@ -76,12 +76,12 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bo
     ];
     let as_killed: Vec<Measured> =
         contenders.iter().map(|c| (c.system.name.clone(), vec![c.as_killed.clone()])).collect();
-    table::compare(&format!("{title}, as the kill left it"), &columns, &as_killed);
+    table::compare(&format!("{title}, as the kill left it"), &columns, &as_killed)?;
     let mut passes: Vec<Measured> = contenders.iter().map(|c| (c.system.name.clone(), c.passes.clone())).collect();
     if floor {
         passes.push(("floor".to_owned(), floors));
     }
-    table::compare(&format!("{title}, without recovery points"), &columns, &passes);
+    table::compare(&format!("{title}, without recovery points"), &columns, &passes)?;
     for mut contender in contenders {
         let data = contender.system.data()?;
         drop(contender);

@@ -127,6 +127,12 @@ impl Row {
         self.writes() || matches!(self, Self::Consume1M | Self::Consume16K)
     }
 
+    /// Whether the row prints its results with [`table::compare`].
+    pub(crate) fn is_comparison(self) -> bool {
+        use Row::{Console, Fleet, Idle, Logins, Quotas, Registry, Scale, Soak, Sql, Upserts};
+        !matches!(self, Console | Fleet | Idle | Logins | Quotas | Registry | Scale | Soak | Sql | Upserts)
+    }
+
     pub(crate) fn writes(self) -> bool {
         matches!(self, Self::Produce1M | Self::Produce128K | Self::Produce16K)
     }
@@ -219,7 +225,7 @@ pub(crate) fn run(row: Row, systems: &mut [System], load: &Load<'_>) -> Result<C
             Connection::open(&contender.system.target)?.delete_topic(topic)?;
         }
     }
-    Ok(report(row, &contenders, load))
+    report(row, &contenders, load)
 }
 
 /// The order in which to measure `count` brokers: A B, then B A. The second one suffers from what the first left
@@ -326,7 +332,7 @@ pub(crate) fn gib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 30)
 }
 
-fn report(row: Row, contenders: &[Contender<'_>], load: &Load<'_>) -> Cost {
+fn report(row: Row, contenders: &[Contender<'_>], load: &Load<'_>) -> Result<Cost> {
     let size = row.size() >> 10;
     let connections = load.connections;
     let title = if row.writes() {
@@ -350,12 +356,12 @@ fn report(row: Row, contenders: &[Contender<'_>], load: &Load<'_>) -> Cost {
     let numbers = |pass: &Pass| vec![pass.cpu(), pass.megabytes_per_second(), pass.usage.own / pass.gib];
     let measured: Vec<Measured> =
         contenders.iter().map(|c| (c.system.name.clone(), c.passes.iter().map(numbers).collect())).collect();
-    table::compare(&title, &columns, &measured);
+    table::compare(&title, &columns, &measured)?;
     let shortest = contenders.iter().flat_map(|c| &c.passes).map(|pass| pass.usage.broker).fold(f64::MAX, f64::min);
     if shortest < 1.0 {
         println!(
             "\n(the shortest pass cost the broker {shortest:.2} s, in steps of 0.01 s; a larger --volume is more exact)"
         );
     }
-    Cost::new(&format!("{}, {size} KiB", if row.writes() { "append" } else { "read" }), &measured, 0)
+    Ok(Cost::new(&format!("{}, {size} KiB", if row.writes() { "append" } else { "read" }), &measured, 0))
 }

@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+use anyhow::Result;
+
+use crate::results;
+
 /// The minimum, median and maximum of some numbers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Spread {
@@ -94,8 +98,8 @@ pub(crate) struct Column<'a> {
 pub(crate) type Measured = (String, Vec<Vec<f64>>);
 
 /// Prints the results of some systems, and the ratios of the first to each of the others. We calculate a ratio for each
-/// pair of passes that ran right after each other.
-pub(crate) fn compare(title: &str, columns: &[Column<'_>], measured: &[Measured]) {
+/// pair of passes that ran right after each other. The passes are also [saved](results).
+pub(crate) fn compare(title: &str, columns: &[Column<'_>], measured: &[Measured]) -> Result<()> {
     let mut lines = Vec::new();
     for (name, passes) in measured {
         let cell = |(at, column): (usize, &Column<'_>)| {
@@ -115,6 +119,7 @@ pub(crate) fn compare(title: &str, columns: &[Column<'_>], measured: &[Measured]
     }
     let head: Vec<&str> = [""].into_iter().chain(columns.iter().map(|column| column.head)).collect();
     print(title, &head, &lines);
+    results::save(title, columns, measured)
 }
 
 /// The CPU seconds per GiB of each system in one row.

@@ -73,7 +73,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Pa
         Column { head: "broker CPU s/GiB", digits: 3, better: Better::Less },
         Column { head: "MB/s", digits: 0, better: Better::More },
     ];
-    table::compare(&format!("Copying {:.1} GiB to a folder", gib(volume)), &columns, &copying);
+    table::compare(&format!("Copying {:.1} GiB to a folder", gib(volume)), &columns, &copying)?;
     let name = |system: &System, place| format!("{}, {place}", system.name);
     let mut read: Vec<Measured> = contenders
         .iter()
@@ -95,7 +95,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Pa
             }
         }
     }
-    table::compare("One consumer of old records, fetches of 1 MiB", &columns, &read);
+    table::compare("One consumer of old records, fetches of 1 MiB", &columns, &read)?;
     busy::run(&contenders, &payload, rounds, volume, home)?;
     many::run(&mut contenders, &payload, rounds)
 }

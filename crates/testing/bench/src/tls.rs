@@ -45,7 +45,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, home: &Path) -> Result
             }
         }
         let column = Column { head: "broker CPU ms", digits: 2, better: Better::Less };
-        table::compare(&format!("A full handshake with {name}, and one request"), &[column], &measured);
+        table::compare(&format!("A full handshake with {name}, and one request"), &[column], &measured)?;
         if keys == Keys::Rsa {
             wait(&systems, rounds)?;
         }

@@ -50,11 +50,11 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
         format!("Topics: {TOPICS} of {PARTITIONS} partitions, created by {} requests", TOPICS / TOPICS_PER_REQUEST);
     let memory = Column { head: "resident, MiB", digits: 0, better: Better::Less };
     let columns = ["created, s", "usable, s", "written to, s", "broker CPU, s"].map(seconds);
-    table::compare(&title, &[&columns[..], &[memory]].concat(), &made);
+    table::compare(&title, &[&columns[..], &[memory]].concat(), &made)?;
     let columns =
         ["clean stop, s", "first after it, s", "all after it, s", "first after kill -9, s", "all after kill -9, s"];
     let title = "The same, restarted: from the start of the process until one partition, and all, have taken a record";
-    table::compare(title, &columns.map(seconds), &restarted);
+    table::compare(title, &columns.map(seconds), &restarted)?;
     Ok(())
 }
 

@@ -83,7 +83,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, floor: Option<&Path>) 
     });
     let (records, size) = RECORDS;
     let title = format!("Transactions of {records} records of {size} bytes; CPU of the broker");
-    table::compare(&title, &columns.collect::<Vec<_>>(), &measured);
+    table::compare(&title, &columns.collect::<Vec<_>>(), &measured)?;
     Ok(())
 }
 

@@ -190,14 +190,17 @@ pub(crate) fn machine() -> Result<String> {
     let cpus = std::thread::available_parallelism()?;
     let meminfo = read("/proc/meminfo");
     let kib: u64 = meminfo.split_whitespace().nth(1).and_then(|text| text.parse().ok()).unwrap_or_default();
-    let load = read("/proc/loadavg");
     Ok(format!(
-        "{} CPUs{}, {} GiB, Linux {}, TCP {}, load {}",
+        "{} CPUs{}, {} GiB, Linux {}, TCP {}",
         cpus,
         model.replace("\t: ", " "),
         kib >> 20,
         read("/proc/sys/kernel/osrelease"),
         read("/proc/sys/net/ipv4/tcp_congestion_control"),
-        load.split_whitespace().next().unwrap_or_default(),
     ))
+}
+
+/// The load average of the last minute.
+pub(crate) fn load_average() -> Result<String> {
+    Ok(fs::read_to_string("/proc/loadavg")?.split_whitespace().next().unwrap_or_default().to_owned())
 }

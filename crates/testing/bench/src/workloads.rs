@@ -140,7 +140,7 @@ impl Workload {
             column("produce p50, ms", 0, Better::Neither),
             column("p99", 0, Better::Neither),
         ];
-        table::compare(self.title, &columns, &measured);
+        table::compare(self.title, &columns, &measured)?;
         Ok(())
     }
 }

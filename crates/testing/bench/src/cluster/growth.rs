@@ -80,7 +80,7 @@ pub(crate) fn run(
         3.0 * volume as f64 / f64::from(1 << 30),
         LIMIT >> 20,
     );
-    table::compare(&title, &columns, &waits);
+    table::compare(&title, &columns, &waits)?;
     let columns = [
         column("s to grow", 0, Better::Less),
         column("s to shrink", 0, Better::Less),
@@ -88,7 +88,7 @@ pub(crate) fn run(
         column("furthest from even: replicas, %", 0, Better::Less),
         column("leaders, %", 0, Better::Less),
     ];
-    table::compare("How long it takes, and how even six brokers are", &columns, &moves);
+    table::compare("How long it takes, and how even six brokers are", &columns, &moves)?;
     Ok(())
 }
 

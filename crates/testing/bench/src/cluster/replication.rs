@@ -45,7 +45,7 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, with_floor: bool) ->
     }
     let columns =
         ["1 MiB: CPU s/GiB", "16 KiB: CPU s/GiB"].map(|head| Column { head, digits: 3, better: Better::Less });
-    table::compare("A cluster of three nodes, each with a copy, acks=all: CPU of all brokers", &columns, &measured);
+    table::compare("A cluster of three nodes, each with a copy, acks=all: CPU of all brokers", &columns, &measured)?;
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! The tables of the row: one for each case, and then all cases side by side.
 
+use anyhow::Result;
+
 use super::{Case, Contender, Pass, Plan};
 use crate::table::{self, Better, Column, Measured, Spread};
 
@@ -47,7 +49,7 @@ impl Contender {
     }
 }
 
-pub(super) fn print(contenders: &[Contender], plan: &Plan<'_>, has_tls: bool) {
+pub(super) fn print(contenders: &[Contender], plan: &Plan<'_>, has_tls: bool) -> Result<()> {
     let nodes = if plan.nodes == 1 { "one node" } else { "three nodes" };
     let setting = format!("{nodes}{}", if has_tls { ", clients with TLS" } else { "" });
     for &case in &plan.cases {
@@ -58,7 +60,7 @@ pub(super) fn print(contenders: &[Contender], plan: &Plan<'_>, has_tls: bool) {
             measured.map(|one| (one.name.clone(), one.passes_of(case).map(numbers).collect())).collect();
         let columns = figures.iter().map(|(column, _)| *column).collect::<Vec<_>>();
         let title = format!("1,000 records of 1 KiB a second, from producer to consumer, {setting}: {}", case.title());
-        table::compare(&title, &columns, &measured);
+        table::compare(&title, &columns, &measured)?;
     }
     if plan.cases.len() > 1 {
         for (at, name) in TAILS {
@@ -86,6 +88,7 @@ pub(super) fn print(contenders: &[Contender], plan: &Plan<'_>, has_tls: bool) {
             println!("Left out: \"{}\", which needs {needs}.", case.title());
         }
     }
+    Ok(())
 }
 
 /// Prints a line for each system and a column for each case.

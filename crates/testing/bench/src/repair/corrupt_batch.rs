@@ -56,7 +56,7 @@ pub(super) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
         column("others' p99.9, idle, ms", 1, Better::Less),
         column("during the repair", 1, Better::Less),
     ];
-    table::compare(&format!("One corrupt batch of 128 KiB in a segment of {} MiB", volume >> 20), &columns, &measured);
+    table::compare(&format!("One corrupt batch of 128 KiB in a segment of {} MiB", volume >> 20), &columns, &measured)?;
     Ok(())
 }
 

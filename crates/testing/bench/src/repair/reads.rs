@@ -41,7 +41,7 @@ pub(super) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Pa
     }
     let heads = ["produce", "tail read", "cold read, cached", "cold read, evicted"];
     let columns = heads.map(|head| Column { head, digits: 3, better: Better::Less });
-    table::compare("Broker CPU seconds per GiB: batches of 128 KiB, fetches of 1 MiB", &columns, &measured);
+    table::compare("Broker CPU seconds per GiB: batches of 128 KiB, fetches of 1 MiB", &columns, &measured)?;
     Ok(())
 }
 

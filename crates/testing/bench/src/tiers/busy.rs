@@ -40,7 +40,7 @@ pub(super) fn run(contenders: &[Contender], payload: &Payload, rounds: usize, vo
         column("both / sum of the others"),
     ];
     let title = format!("Copying {0:.1} GiB while clients write and read {0:.1} GiB", gib(volume));
-    table::compare(&title, &columns, &measured);
+    table::compare(&title, &columns, &measured)?;
     Ok(())
 }
 

@@ -48,7 +48,7 @@ pub(super) fn run(contenders: &mut [Contender], payload: &Payload, rounds: usize
         Column { head: "first old record, s", digits: 2, better: Better::Less },
         Column { head: "resident, MiB", digits: 1, better: Better::Less },
     ];
-    table::compare("After a restart", &columns, &measured);
+    table::compare("After a restart", &columns, &measured)?;
     Ok(())
 }
 

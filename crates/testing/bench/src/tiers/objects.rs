@@ -71,7 +71,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
         measured.extend([(launch.name.clone(), read), ("downloads".to_owned(), downloaded)]);
     }
     let columns = [Column { head: "MB/s", digits: 0, better: Better::More }];
-    table::compare("One consumer of old records in S3, fetches of 1 MiB", &columns, &measured);
+    table::compare("One consumer of old records in S3, fetches of 1 MiB", &columns, &measured)?;
     Ok(())
 }
 
