@@ -142,15 +142,6 @@ impl Log {
         self.first_dirty().max(self.cleaning.source_cleaned)
     }
 
-    /// Whether compaction may have removed a record in favor of one at `offset` or later.
-    #[must_use]
-    pub fn may_have_compacted_beyond(&self, offset: Offset) -> bool {
-        // An interrupted cleaning leaves the checkpoint where it began. It has not read the active segment.
-        let has_begun = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_some();
-        let read_to = self.segments.last().filter(|_| has_begun).map_or(Offset::ZERO, |active| active.base);
-        self.config.compact && offset < self.clean_to().max(read_to)
-    }
-
     /// The start of the part that has not been cleaned yet.
     #[must_use]
     pub fn first_dirty(&self) -> Offset {

@@ -79,16 +79,16 @@ impl Log {
         truncated
     }
 
-    /// Empties the log like [`restart_outdated`](Self::restart_outdated), and [keeps](Self::keep_outdated) the segments
-    /// for good. They can serve repairs until the log has been copied again.
+    /// Like [`restart_outdated`](Self::restart_outdated), but [keeps](Self::keep_outdated) the segments for good. They
+    /// can serve repairs until the log has been copied again.
     ///
     /// # Errors
     /// As for `truncate_fully`.
-    pub fn restart_preserving(&mut self, now: Timestamp) -> Result<(), TruncateError> {
+    pub fn restart_preserving(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
         self.preserved.has_outdated = true;
         self.keep_outdated().map_err(|error| self.shared.to_append_error(&error))?;
-        self.restart_outdated(self.start, now)
+        self.restart_outdated(at, now)
     }
 
     /// A pattern that matches what [`Log::restart_outdated`] has kept, if anything.

@@ -211,10 +211,9 @@ pub(crate) fn a_replica_from_an_old_backup_does_not_bring_deleted_keys_back() {
     assert!(files.iter().all(|file| !file.name.starts_with("milena.outdated-")), "{files:?}");
 }
 
-/// The first node compacts, if `configs` allow, and then returns after an unclean election has lost its last records.
-/// Returns the base offsets of what it has preserved.
-fn lose_the_latest_value(configs: &[(&'static str, &'static str)], compacted: &[&str]) -> Vec<i64> {
-    let mut cluster = replicated_with(&[configs, &[("unclean.leader.election.enable", "true")]].concat());
+#[test]
+fn a_value_returns_to_a_follower_if_an_unclean_election_loses_the_value_that_replaced_it() {
+    let mut cluster = replicated_with(&[EAGER, &[("unclean.leader.election.enable", "true")]].concat());
     // The second node is only needed for the quorum.
     let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![BrokerId(1), BrokerId(3)]) }];
     let topics = vec![ReassignableTopic { name: "t".into(), partitions }];
@@ -224,7 +223,7 @@ fn lose_the_latest_value(configs: &[(&'static str, &'static str)], compacted: &[
     cluster.pass(3000);
     write(&mut cluster, 0, "a", Some("lost"));
     (0..3).for_each(|_| write(&mut cluster, 0, "b", Some("1")));
-    assert_eq!(Vec::from_iter(values_of_a(&mut cluster, 0).into_iter().flatten()), compacted);
+    assert_eq!(values_of_a(&mut cluster, 0), [Some("lost".to_owned())]);
     cluster.stop(0);
     cluster.start(2);
     cluster.pass(15_000);
@@ -233,17 +232,7 @@ fn lose_the_latest_value(configs: &[(&'static str, &'static str)], compacted: &[
     cluster.pass(15_000);
     assert_eq!(values_of_a(&mut cluster, 0), [Some("kept".to_owned())]);
     let files = cluster.members[0].disk.list("/data/t-0".as_ref()).expect("a directory");
-    files.iter().filter_map(|file| file.name.strip_prefix("milena.truncated-")?[..20].parse().ok()).collect()
-}
-
-#[test]
-fn a_value_returns_to_a_follower_if_an_unclean_election_loses_the_value_that_replaced_it() {
-    assert!(lose_the_latest_value(EAGER, &["lost"]).contains(&0));
-}
-
-#[test]
-fn a_follower_that_has_not_compacted_the_lost_records_keeps_the_others() {
-    assert_eq!(lose_the_latest_value(&[("cleanup.policy", "compact")], &["kept", "lost"]), [1]);
+    assert!(files.iter().any(|file| file.name.starts_with("milena.truncated-")), "{files:?}");
 }
 
 #[test]

@@ -521,9 +521,11 @@ impl Partition {
         error: ErrorCode,
         now: Now,
     ) -> (FetchOutcome, PartitionEffects) {
-        let (end, is_in_sync) = (inner.log.end(), inner.state.is_in_sync);
+        let (start, end) = (inner.log.start(), inner.log.end());
+        // This log, or one that it was copied from, may have compacted records away in favor of those that are lost.
+        let starts_over = inner.log.config().compact && !inner.state.is_in_sync;
         // The saved high watermark can be behind the compacted records.
-        let cleaned = if inner.log.config().compact && !is_in_sync { inner.log.clean_to() } else { Offset::ZERO };
+        let cleaned = if starts_over { inner.log.clean_to() } else { Offset::ZERO };
         let committed = inner.role.high_watermark().max(cleaned.min(end));
         let mut lost = 0;
         let truncated = match next {
@@ -542,10 +544,8 @@ impl Partition {
                 inner.log.truncate_committed(to)
             }
             Next::Truncate(to) if to < committed => {
-                // Compaction may have removed records in favor of those that are truncated, so the others cannot stay.
-                let starts_over = !is_in_sync && inner.log.may_have_compacted_beyond(to);
                 let truncated = if starts_over {
-                    inner.log.restart_preserving(now.wall)
+                    inner.log.restart_preserving(to.min(start), now.wall)
                 } else {
                     inner.log.truncate_preserving(to)
                 };
