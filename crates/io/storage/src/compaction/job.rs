@@ -199,7 +199,8 @@ impl CleanJob {
                 let is_cleaned = source.base < bound && records < keys_max;
                 if is_cleaned && position + READ_AHEAD >= requested && requested < source.size {
                     let len = READ_AHEAD.min(source.size - requested);
-                    self.go_on(pace, len)?;
+                    // The next pass is throttled for these bytes.
+                    self.go_on(pace, 0)?;
                     file.read_ahead(requested, len);
                     requested += len;
                 }
