@@ -481,6 +481,21 @@ impl Shared {
         if replaces_owner { self.sync_manifest().inspect_err(|error| _ = self.fail(error)) } else { Ok(()) }
     }
 
+    /// Records a directory that a move has completed. The move cannot be undone any more, and the directory has its
+    /// topic's ID in a synced file. So a full disk may keep the line out, unless it has to replace an older one.
+    pub(crate) fn record_moved(&self, partition: &TopicPartition, topic_id: Uuid) -> Result<(), DiskError> {
+        let change = Change::Made(partition, topic_id);
+        self.record(change).or_else(|error| {
+            let mut books = self.books.lock();
+            if !error.is_full() || books.manifest.partitions.contains_key(partition) {
+                return Err(error);
+            }
+            books.manifest.apply(change);
+            books.dirs.insert(partition.clone());
+            Ok(())
+        })
+    }
+
     /// Makes sure that a partition's former directory cannot come back under its old name, before another one gets that
     /// name. Otherwise the next topic with the name would get its records.
     pub(crate) fn free_name(&self, partition: &TopicPartition) -> Result<(), DiskError> {

@@ -337,7 +337,7 @@ impl Log {
             self.shared.free_name(&self.partition)?;
             self.shared.disk.rename(&self.dir, &dir)?;
             self.shared.books.lock().futures.remove(&self.partition);
-            self.shared.record(Change::Made(&self.partition, self.topic_id))?;
+            self.shared.record_moved(&self.partition, self.topic_id)?;
             // The next sync also makes the new name durable.
             self.sync.dir_made = true;
         }

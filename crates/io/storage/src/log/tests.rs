@@ -23,6 +23,7 @@ mod indexes;
 mod legacy;
 mod lost_files;
 mod model;
+mod moves;
 mod open_files;
 mod producer_reset;
 mod recovery;
