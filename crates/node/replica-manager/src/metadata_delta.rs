@@ -20,7 +20,7 @@ use metadata::{
     Delta, Image,
     config::{Overrides, ResourceType, TopicConfig},
     image::{PartitionImage, TopicImage, directory},
-    topic_name::{CLUSTER_METADATA, REMOTE_LOG_METADATA},
+    topic_name::{CLUSTER_METADATA, REMOTE_LOG_METADATA, SCHEMAS, has_state_of_brokers},
 };
 use protocol::{
     ErrorCode,
@@ -340,7 +340,8 @@ impl ReplicaManager {
         let layers = self.metadata_cache.config_layers(image);
         let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
-        let verifies = layers.boolean("milena.read.verification");
+        // Brokers and the schema registry read some of their own state as consumers.
+        let verifies = layers.boolean("milena.read.verification") || has_state_of_brokers(name) || name == SCHEMAS;
         let topic = self.topic_config(image, name);
         let retention = self.update_schedule(id, &topic, now.mono);
         self.topics.set_tiered(id, topic.remote_storage);

@@ -17,6 +17,7 @@ use crate::{
     batches::{only_header, parse, sequenced, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, are_equal, create, leader, produce, replica},
+    node::TestNode,
     requests::{DIR, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request, set_configs},
 };
 
@@ -91,6 +92,16 @@ pub(crate) fn consumers_get_every_record_although_each_replica_is_corrupt() {
     cluster.until("the end of the repairs", |cluster| (0..3).all(|at| state(cluster, at).is_none()));
     assert!(are_equal(&cluster, &VALUES));
     assert_eq!((leader(&cluster), cluster.node(0).replicas.repairs.segments.get()), (Some(0), 1));
+}
+
+#[test]
+fn the_state_that_brokers_read_as_consumers_is_always_verified() {
+    let node = TestNode::with(&[("milena.read.verification", "false")]);
+    for (name, expected) in [("t", false), ("__remote_log_metadata", true), ("_schemas", true)] {
+        node.topic(name, 1, &[]);
+        let topic = node.node.replicas.topics.by_name(name).unwrap();
+        assert_eq!(topic.partition(0).unwrap().config().verifies_consumer_reads, expected, "{name}");
+    }
 }
 
 #[test]

@@ -32,8 +32,8 @@ configs! { pub(super) static BROKER, Milena:
          controller copies the value in its file to the cluster default, unless that is set.";
     "milena.read.verification", Boolean, "true", Any, ClusterWide, Works,
         "Whether the broker verifies the checksums of older batches on its disks before it sends them to consumers. \
-         Disable it only on a file system with checksums of its own, such as ZFS. Replication, remote reads and the \
-         scrubber always verify.";
+         Disable it only on a file system with checksums of its own, such as ZFS. Another cluster's mirror counts \
+         as a consumer. Replication, remote reads, the scrubber and reads of internal topics always verify.";
     "milena.record.validation", String, "walk", OneOf(&["header", "walk", "full"]), ClusterWide, Works,
         "How thoroughly the broker validates produced batches. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.";
