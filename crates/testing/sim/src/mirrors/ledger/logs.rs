@@ -173,8 +173,10 @@ impl Ledger {
         // The records just before this one may have been compacted away before they were copied.
         let at_source = partition.sides[other(term.side)].current.entries.iter().map(|(entry, _)| *entry);
         let at_source = at_source.take_while(|entry| offset_of(*entry) < record.offset).last();
+        // Without compaction, a gap within the log is an own record that was discarded before its commit.
+        let may_skip = previous.is_none() || self.scenario.cleanup == Cleanup::Compaction;
         let continues = previous.is_none() && last.is_none_or(|last| offset_of(last) + 1 < record.offset)
-            || partition.history(at_source).any(|entry| Some(entry) == last);
+            || may_skip && partition.history(at_source).any(|entry| Some(entry) == last);
         let parent = at_source.filter(|_| continues).or(last);
         let partition = &mut self.partitions[term.partition];
         partition.by_offset.entry(record.offset).or_default().push(partition.entries.len());
