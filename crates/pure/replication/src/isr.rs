@@ -268,13 +268,11 @@ impl Isr {
 
     /// The same leader begins another epoch. Followers get new time to catch up.
     ///
-    /// # Arguments
-    /// - `has_skipped`: whether there were epochs in between. Their leader may have made the followers truncate.
-    pub fn begin_epoch(&mut self, has_skipped: bool) {
+    /// Their positions no longer count, because one metadata update can hold several changes: another leader may have
+    /// made a follower truncate, or a reassignment may have removed it and added it again.
+    pub fn begin_epoch(&mut self) {
         for follower in &mut self.followers {
-            if has_skipped {
-                (follower.log_end, follower.log_start) = (None, Offset::ZERO);
-            }
+            (follower.log_end, follower.log_start) = (None, Offset::ZERO);
             (follower.last_fetch, follower.caught_up, follower.is_close) = (None, None, false);
         }
     }

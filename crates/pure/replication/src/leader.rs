@@ -199,7 +199,7 @@ impl<W> Leader<W> {
 
     /// The same leader continues in a later epoch. Waiting requests keep waiting.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
-        self.isr.begin_epoch(epoch.0 > self.epoch.0.saturating_add(1));
+        self.isr.begin_epoch();
         (self.epoch, self.epoch_start) = (epoch, self.log_end);
     }
 

@@ -135,14 +135,27 @@ fn with_too_few_in_sync_a_new_leader_commits_the_old_records_that_every_replica_
 }
 
 #[test]
-fn what_a_follower_had_before_an_epoch_of_another_leader_does_not_count() {
-    for isr in [&ALL[..1], &ALL[..]] {
+fn a_followers_position_in_an_earlier_epoch_commits_nothing() {
+    for (isr, epochs) in [&ALL[..1], &ALL[..]].into_iter().flat_map(|isr| [(isr, 1), (isr, 2)]) {
         let mut leader = Leader::of(Isr::new(&FOLLOWERS, isr, 7), EPOCH, Offset(9), Offset(9), Offset(2));
         leader.set_min_isr(2);
         fetch(&mut leader, FOLLOWERS[0], 8, 9, at(0));
-        leader.begin_epoch(LeaderEpoch(EPOCH.0 + 2));
-        assert!(!fetch(&mut leader, FOLLOWERS[1], 8, 9, at(1)), "{isr:?}");
+        leader.begin_epoch(LeaderEpoch(EPOCH.0 + epochs));
+        assert!(!fetch(&mut leader, FOLLOWERS[1], 8, 9, at(1)), "{isr:?}, {epochs} epochs later");
     }
+}
+
+#[test]
+fn a_replica_that_was_removed_and_added_again_joins_only_by_fetching() {
+    let mut leader = Leader::of(Isr::new(&FOLLOWERS, &ALL[..2], 7), EPOCH, Offset(5), Offset(5), Offset(5));
+    FOLLOWERS.iter().for_each(|&id| _ = fetch(&mut leader, id, 5, 5, at(0)));
+    // One metadata update holds both reassignments. In between, the replica has deleted its log.
+    leader.begin_epoch(LeaderEpoch(EPOCH.0 + 1));
+    leader.published(&FOLLOWERS, &ALL[..2], 9);
+    fetch(&mut leader, FOLLOWERS[0], 5, 5, at(1));
+    assert_eq!(leader.proposal(), None);
+    fetch(&mut leader, FOLLOWERS[1], 5, 5, at(1));
+    assert_eq!(leader.proposal().expect("it has caught up").followers.len(), 2);
 }
 
 #[test]
