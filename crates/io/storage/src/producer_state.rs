@@ -154,7 +154,9 @@ impl Producer {
             offset_delta: header.last_offset_delta,
             timestamp: header.max_timestamp,
         });
-        if header.attributes.is_transactional() && self.transaction_start.is_none() {
+        // Compaction empties only batches of ended transactions. Their marker may be gone, if a repair has copied its
+        // offset from a replica that was compacted further.
+        if header.attributes.is_transactional() && header.record_count != 0 && self.transaction_start.is_none() {
             self.transaction_start = Some(header.base_offset);
         }
         None

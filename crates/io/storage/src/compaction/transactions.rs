@@ -32,8 +32,8 @@ pub struct CleanedTransactions {
     to_come: Vec<AbortedTxn>,
     /// For each producer, its current aborted transaction, and whether there was a batch of it.
     aborted: SortedMap<ProducerId, (AbortedTxn, bool)>,
-    /// Producers with batches that a commit must follow.
-    committed: SortedSet<ProducerId>,
+    /// Producers with batches since their last marker that belong to no aborted transaction.
+    unaborted: SortedSet<ProducerId>,
     /// Aborted transactions with remaining records, for the index.
     left: Vec<AbortedTxn>,
 }
@@ -64,7 +64,7 @@ impl CleanedTransactions {
                 true
             }
             None => {
-                self.committed.insert(header.producer_id);
+                self.unaborted.insert(header.producer_id);
                 false
             }
         }
@@ -76,30 +76,21 @@ impl CleanedTransactions {
         if batch.resets_producers() {
             // It stays forever, because a replica that copies the log must forget the earlier producers too.
             self.aborted.clear();
-            self.committed.clear();
+            self.unaborted.clear();
             return MarkerFate::Needed;
         }
         if batch.record_count == 0 {
             // An empty batch that an earlier cleaning left.
             return MarkerFate::Idle;
         }
-        match Marker::of(batch) {
-            Some(marker) if marker.commit => {
-                if self.committed.remove(&batch.producer_id) {
-                    MarkerFate::Needed
-                } else {
-                    MarkerFate::Idle
-                }
-            }
-            Some(_) => match self.aborted.remove(&batch.producer_id) {
-                Some((transaction, true)) => {
-                    self.left.push(transaction);
-                    MarkerFate::Needed
-                }
-                _ => MarkerFate::Idle,
-            },
-            None => MarkerFate::Needed,
-        }
+        let Some(marker) = Marker::of(batch) else { return MarkerFate::Needed };
+        // Empty batches are in no aborted transaction, but Apache Kafka needs their abort marker to end them.
+        let has_unaborted = self.unaborted.remove(&batch.producer_id);
+        let aborted = if marker.commit { None } else { self.aborted.remove(&batch.producer_id) };
+        let left = aborted.and_then(|(transaction, is_met)| is_met.then_some(transaction));
+        let is_needed = has_unaborted || left.is_some();
+        self.left.extend(left);
+        if is_needed { MarkerFate::Needed } else { MarkerFate::Idle }
     }
 
     /// The aborted transactions with remaining records that ended since the last call.

@@ -70,6 +70,15 @@ fn a_repeat_gets_its_first_offset_and_whatever_leaves_a_gap_or_overlaps_is_refus
 }
 
 #[test]
+fn a_batch_that_compaction_has_emptied_opens_no_transaction() {
+    let mut states = ProducerStates::default();
+    states.apply(&at(4, BatchHeader { record_count: 0, ..transactional(batch(1, 0, 0, 3)) }), None);
+    assert_eq!(states.first_unstable(Offset(9), Offset::ZERO), None);
+    states.apply(&at(7, transactional(batch(1, 0, 3, 2))), None);
+    assert_eq!(states.first_unstable(Offset(9), Offset::ZERO), Some(Offset(7)));
+}
+
+#[test]
 fn only_the_last_five_batches_are_known() {
     let mut states = ProducerStates::default();
     for i in 0..7 {
