@@ -28,6 +28,7 @@ use super::{
 use crate::{
     LogConfig,
     cache::Slot,
+    checkpoint::Checkpoint,
     disk::{DiskError, DiskFile, Open},
     epochs::EpochCheck,
     index::relative,
@@ -375,6 +376,10 @@ impl CleanJob {
             }
             // These bytes may have been read from the disk again since the first pass.
             verify_digest(source, self.digests.get(&source.base).copied(), digest)?;
+        }
+        if is_changed {
+            // After a crash, a follower has to know if it truncates records for which it has removed older values.
+            self.input.shared.save_for(Checkpoint::HighWatermark, &self.input.partition, self.cleaned.to)?;
         }
         Ok(is_changed)
     }

@@ -76,8 +76,11 @@ impl Log {
         let (ratio_min, purged) = (self.config.min_cleanable_ratio, self.purged);
         let cleanable = Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min, purged };
         if cleanable.is_due() {
-            // The entry must be on disk before this log is compacted. Setting it now lets one write cover all due logs.
+            // These must be on disk before this log is compacted. Setting them now lets one write cover all due logs.
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(first_dirty));
+            if self.shared.checkpoint(Checkpoint::HighWatermark, &self.partition) < Some(bound) {
+                self.shared.set_checkpoint(Checkpoint::HighWatermark, &self.partition, Some(bound));
+            }
         }
         Ok(Some(cleanable))
     }

@@ -197,3 +197,18 @@ fn only_a_replicated_commit_supersedes_a_record_after_a_restart() {
         assert_eq!(is_superseded, outcome == Commit && high_watermark == log.end(), "{outcome:?} {high_watermark}");
     }
 }
+
+#[test]
+fn the_saved_high_watermark_covers_the_records_that_supersede_removed_ones() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config());
+    for value in ["old", "new"] {
+        append(&mut log, &keyed(&[("a", Some(value))])).unwrap();
+        roll(&mut log);
+    }
+    clean(&mut log, NOW);
+    disk.kill();
+    assert_eq!(node.open(config()).end(), Offset(2));
+    assert_eq!(node.dir.as_ref().unwrap().checkpoint(Checkpoint::HighWatermark, &partition()), Some(Offset(2)));
+}
