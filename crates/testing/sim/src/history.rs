@@ -213,8 +213,12 @@ impl History {
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers || self.has_mirror => true,
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if self.has_mirror => true,
-            // A sync waits until it can open the directory, or until its process resumes.
-            ErrorCode::REQUEST_TIMED_OUT if self.files_are_scarce || self.a_node_was_paused => true,
+            // A sync waits until it can open the directory, until it has disk space, or until its process resumes.
+            ErrorCode::REQUEST_TIMED_OUT
+                if self.files_are_scarce || self.a_reserve_ran_out || self.a_node_was_paused =>
+            {
+                true
+            }
             // As in Apache Kafka, a coordinator that cannot write says that it is none.
             ErrorCode::NOT_COORDINATOR if self.a_reserve_ran_out => true,
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => {
