@@ -12,7 +12,7 @@ use metadata::{
     authorizer::{Operation, Resource},
     config::{Overrides, ResourceType, describe},
     image::ConfigResource,
-    topic_name,
+    mirror, topic_name,
 };
 use protocol::{
     ErrorCode,
@@ -56,6 +56,8 @@ pub(crate) fn handle(
             Ok(entries) => {
                 let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
+                let is_mirror_probe = names.as_ref().is_some_and(|it| it.contains(mirror::TOPIC_CONFIG.as_bytes()));
+                result.may_be_stale = is_mirror_probe && !node.has_current_metadata(now.mono);
                 if resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty() {
                     status.add_to(&mut result, |name| names.is_some() && is_wanted(name));
                 }

@@ -7,6 +7,7 @@ use protocol::{
         create_acls::{AclCreation, CreateAclsRequest},
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         metadata::{MetadataRequest, MetadataRequestTopic},
     },
@@ -15,7 +16,14 @@ use protocol::{
 };
 use server_common::{Destination, NoResponse, Peer, Principal, REGISTRY_CLIENT_ID};
 
-use crate::{logged::logged, node::TestNode, permissions::AUTHORIZER, requests::CLUSTER};
+use crate::{
+    cluster::{Cluster, is_agreed},
+    following,
+    logged::logged,
+    node::TestNode,
+    permissions::AUTHORIZER,
+    requests::CLUSTER,
+};
 
 const TOPIC: i8 = 2;
 /// The resource type of the cluster in ACLs, and of brokers in configs.
@@ -180,4 +188,24 @@ fn automatic_creation_leaves_a_mirror_its_names_until_it_stops() {
     assert_eq!(as_registry(), ErrorCode::POLICY_VIOLATION);
     assert_eq!(alter(&node, &set(WHOLE, "", &[("phase", "stopped")])), ErrorCode::NONE);
     assert_eq!([mention("shop.a"), as_registry()], [ErrorCode::NONE; 2]);
+}
+
+#[test]
+fn an_isolated_broker_admits_that_a_topic_may_have_become_a_mirror() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    following::create(&mut cluster, 1, &[]);
+    let at = (cluster.controller().expect("there is one") + 1) % 3;
+    let mut may_be_stale = |blocked| {
+        cluster.blocked = Some((cluster.members[at].id, "raft")).filter(|_| blocked);
+        cluster.pass(5000);
+        let resources = vec![DescribeConfigsResource {
+            resource_type: TOPIC,
+            resource_name: following::TOPIC.into(),
+            configuration_keys: Some(vec![TOPIC_CONFIG.into()]),
+        }];
+        cluster.ask(at, 4, &DescribeConfigsRequest { resources, ..Default::default() }).results[0].may_be_stale
+    };
+    assert!(!may_be_stale(false));
+    assert!(may_be_stale(true));
 }

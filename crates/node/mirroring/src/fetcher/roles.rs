@@ -21,6 +21,16 @@ use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected
 const TIMEOUT_MS: u64 = 10_000;
 const MIN_INTERVAL_MS: u64 = 100;
 
+/// What a topic is at the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// A read-only mirror of this cluster's topic.
+    Mirror,
+    Independent,
+    /// Independent according to a broker that may have missed the start of a mirror.
+    Unconfirmed,
+}
+
 struct Pending {
     request: SourceRequest,
     topics: SortedMap<Uuid, String>,
@@ -33,7 +43,7 @@ struct Pending {
 #[derive(Default)]
 pub(super) struct Roles {
     /// The last result, and when it was requested.
-    known: SortedMap<Uuid, (Monotonic, Result<bool, MirrorFault>)>,
+    known: SortedMap<Uuid, (Monotonic, Result<Role, MirrorFault>)>,
     wanted: SortedMap<Uuid, String>,
     /// The source's mirrors with topics that do not name their source's topic ID.
     mirrors: SortedSet<String>,
@@ -43,7 +53,7 @@ pub(super) struct Roles {
 
 impl Roles {
     /// `None` unless the source was asked at `since` or later.
-    pub(super) fn mirrors_us(&self, topic: Uuid, since: Monotonic) -> Option<Result<bool, MirrorFault>> {
+    pub(super) fn role(&self, topic: Uuid, since: Monotonic) -> Option<Result<Role, MirrorFault>> {
         self.known.get(&topic).filter(|(at, _)| *at >= since).map(|(_, result)| result.clone())
     }
 
@@ -101,7 +111,7 @@ impl Roles {
         for (&id, name) in topics.iter() {
             let mirror = lookup(ResourceType::Topic, name, TOPIC_CONFIG)
                 .map(|text| text.and_then(|text| text.parse().ok()).filter(TopicMirror::is_read_only));
-            let result = match mirror {
+            let mirrors_us = match mirror {
                 Err(fault) => Err(fault),
                 Ok(None) => Ok(false),
                 Ok(Some(TopicMirror { source_topic_id: Some(source), .. })) => Ok(source == id),
@@ -116,7 +126,18 @@ impl Roles {
                         .map(|source| source.is_none_or(|source| source == *cluster_id))
                 }
             };
-            self.known.insert(id, (sent_at, result));
+            let result = results.get(&(ResourceType::Topic.code(), name.as_bytes()));
+            let role = mirrors_us.map(|mirrors_us| match mirrors_us {
+                true => Role::Mirror,
+                false if result.is_some_and(|it| it.may_be_stale) => Role::Unconfirmed,
+                false => Role::Independent,
+            });
+            if role == Ok(Role::Unconfirmed) {
+                protocol::mark!("mirror.doubts-source-broker");
+                // The next request goes to another broker.
+                client.disconnect(Target::Any);
+            }
+            self.known.insert(id, (sent_at, role));
         }
         topics.keys().copied().collect()
     }

@@ -16,7 +16,7 @@ use super::{
     fault_log::LoggedFault,
     keys_of,
     reader::{Downloads, Reader},
-    roles::Roles,
+    roles::{Role, Roles},
     routes::Route,
     status::{Heartbeat, Report, SourceWrites},
 };
@@ -234,12 +234,17 @@ impl Slot {
         let (partition, now, is_aligned) = (&self.tracked.partition, context.now.mono, self.copier.is_aligned());
         let is_joining = self.term.mirror.state == TopicState::LogAlignment && !is_aligned;
         if is_joining {
-            let fault = match roles.mirrors_us(partition.topic_id(), self.term_began_at) {
+            let blocked = |kind, detail: &str| Some(Some(MirrorFault { kind, detail: detail.to_owned() }));
+            let fault = match roles.role(partition.topic_id(), self.term_began_at) {
                 None => Some(None),
-                Some(Ok(false)) => None,
-                Some(Ok(true)) => {
-                    let detail = "the source still mirrors this topic from this cluster; stop that mirror".to_owned();
-                    Some(Some(MirrorFault { kind: MirrorFaultKind::SourceIsMirror, detail }))
+                Some(Ok(Role::Independent)) => None,
+                Some(Ok(Role::Mirror)) => blocked(
+                    MirrorFaultKind::SourceIsMirror,
+                    "the source still mirrors this topic from this cluster; stop that mirror",
+                ),
+                // Two mirrors of each other would replace the groups' offsets with their lagging copies.
+                Some(Ok(Role::Unconfirmed)) => {
+                    blocked(MirrorFaultKind::Unreachable, "a source broker is not in contact with its controller")
                 }
                 Some(Err(fault)) => Some(Some(fault)),
             };
@@ -268,10 +273,12 @@ impl Slot {
             return;
         }
         let grown_at = *stop.grown_at.get_or_insert(now);
-        match roles.mirrors_us(partition.topic_id(), seen_at) {
+        match roles.role(partition.topic_id(), seen_at) {
             None => roles.request(partition),
-            Some(Ok(true)) => *stop = AfterStop { baseline: Some(end), grown_at: None, writes: SourceWrites::None },
-            Some(Ok(false)) => stop.writes = SourceWrites::Since(grown_at),
+            Some(Ok(Role::Mirror)) => {
+                *stop = AfterStop { baseline: Some(end), grown_at: None, writes: SourceWrites::None }
+            }
+            Some(Ok(Role::Independent | Role::Unconfirmed)) => stop.writes = SourceWrites::Since(grown_at),
             Some(Err(_)) if stop.writes == SourceWrites::None => stop.writes = SourceWrites::Unknown,
             Some(Err(_)) => {}
         }

@@ -98,4 +98,7 @@ pub struct DescribeConfigsResult<'a> {
     /// Milena's own: an encoded [`StatusReport`](crate::status::StatusReport); empty if not requested.
     #[field(versions = "4+", tag = 20000, ignorable)]
     pub node_status: Bytes<'a>,
+    /// Milena's own, if the request names `milena.mirror`: whether this broker may have missed changes of the metadata.
+    #[field(versions = "4+", tag = 20001, ignorable)]
+    pub may_be_stale: bool,
 }

@@ -328,8 +328,8 @@ impl Operator {
             return Ok(Some(Action::Sleep(2 * POLL_NS)));
         }
         let is_listed = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
-        // The source passes its alignment this early only if an isolated broker here has told it that we do not mirror
-        // it. Our lower offsets may then have replaced its own.
+        // The source passes its alignment this early only if a broker here was isolated as our mirror began, and has
+        // not missed a heartbeat yet. Our lower offsets may then have replaced the source's own.
         let is_mutual =
             regions.clusters[other(side)].mirror.as_ref().is_some_and(|it| it.is_copying() && it.aligned_at.is_some());
         self.may_repeat_input = is_listed || is_mutual;
