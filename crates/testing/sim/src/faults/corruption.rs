@@ -180,8 +180,7 @@ impl World {
         let Some(loss) = self.detectable_loss(host, log, &target) else { return };
         let last_copies = self.last_copies(host, log, loss.offsets.clone());
         let is_allowed = match loss.is_at_end {
-            // Without the end of a log, its offsets are assigned again, even if their records were deleted.
-            true => self.without_source(host, log, loss.offsets.clone()).is_empty(),
+            true => self.may_lose_end(host, log, loss.offsets.clone()),
             false => last_copies.is_empty() || is_lossy,
         };
         if !is_allowed || !self.history.ledger.logs[log].keeps_salvage_exact(loss.misplaced, &last_copies) {
@@ -193,6 +192,7 @@ impl World {
         let (Target { path, change, what, segment, .. }, offsets) = (target, loss.offsets);
         let replica = &mut self.replicas[log].hosts[host];
         replica.faults.insert(replica.segments[segment].file.inode, loss.faults);
+        replica.has_lost_end |= loss.is_at_end;
         self.harm(host, &path, &change);
         for index in ["index", "timeindex", "txnindex"].iter().filter(|_| kind == Harm::DeleteSegmentFiles) {
             self.hosts[host].disk.delete(&path.with_extension(index));

@@ -16,15 +16,23 @@ impl World {
         let expired = starts.min().filter(|_| committed.retention_ms.is_some() || committed.is_mirrored).unwrap_or(0);
         // A mirror may have started over at a lower offset since.
         let expired = expired.min(committed.trim_requested);
-        self.without_source(host, log, offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end)
+        let needed = offsets.start.max(committed.trim_acknowledged).max(expired)..offsets.end;
+        self.without_source(host, log, needed, self.provided_by_store(log))
     }
 
-    /// Those of these offsets that have no source but this host, even if they were deleted.
-    pub(super) fn without_source(&self, host: usize, log: usize, offsets: Range<i64>) -> Vec<i64> {
+    /// Whether a host may lose these offsets at the end of its log. They would be assigned again, so they need a source
+    /// even if their records were deleted. If all replicas lose their ends, only an operator may elect one: the store
+    /// cannot tell whether later records were acknowledged.
+    pub(super) fn may_lose_end(&self, host: usize, log: usize, offsets: Range<i64>) -> bool {
+        let store = if self.topic_of(log).is_replicated { Vec::new() } else { self.provided_by_store(log) };
+        self.without_source(host, log, offsets, store).is_empty()
+    }
+
+    /// Those of these offsets that neither another host nor `sources` provide.
+    fn without_source(&self, host: usize, log: usize, offsets: Range<i64>, mut sources: Vec<Range<i64>>) -> Vec<i64> {
         let committed = &self.history.ledger.logs[log];
         let others = self.lasting_hosts(log).into_iter().filter(|other| *other != host);
-        let mut sources = others.flat_map(|other| self.provided_by_host(other, log)).collect::<Vec<_>>();
-        sources.extend(self.provided_by_store(log));
+        sources.extend(others.flat_map(|other| self.provided_by_host(other, log)));
         let offsets = offsets.start..offsets.end.min(committed.end());
         let has_source = |offset: &i64| sources.iter().any(|source| source.contains(offset));
         offsets.filter(|offset| !committed.record(*offset).may_be_lost && !has_source(offset)).collect()
