@@ -196,14 +196,16 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
     let (voters, local, end) = (log.voters(), config.local, log.end());
     let (is_controller, is_empty) = (!config.endpoints.is_empty(), end.1 == Offset::ZERO);
     let sees_loss = !bugs::on("corrupt-metadata-counts-as-torn");
-    let former_end = disk.former_end(end).filter(|_| sees_loss);
+    let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
+    // A leader may have truncated the log since an outdated mark, but not to before the voters that elected it.
+    let with_peers = disk.outdated_mark.filter(|mark| names_only_itself && mark.has_other_voters && mark.end > end);
+    let former_end = disk.former_end(end).max(with_peers.map(|mark| mark.end)).filter(|_| sees_loss);
     let is_suspect = former_end.is_some() || disk.has_invalid_tail || disk.recovery_point > Some(end.1);
     let has_gap = disk.has_invalid_tail && disk.salvage_end.is_some_and(|salvaged| salvaged.1 > end.1);
     let doubts_mark = !disk.is_mark_current() || has_gap && disk.suggests_other_writer();
     let has_unknown_loss = is_suspect && doubts_mark && sees_loss;
 
     let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
-    let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
     // Without a sync mark, an earlier one or the rest of the log shows the other voters, or else only the config does.
     let suggests_peers = disk.outdated_mark.is_some_and(|mark| mark.has_other_voters)
         || disk.has_salvaged_voters

@@ -172,3 +172,15 @@ fn a_voter_without_a_sync_mark_waits_for_a_repair_only_if_something_suggests_oth
         assert_eq!(mode.ok().and_then(|mode| mode.repair_until), waits.then_some(LONGER));
     }
 }
+
+#[test]
+fn a_first_voter_whose_outdated_mark_shows_other_voters_does_not_start_alone() {
+    for is_empty in [false, true] {
+        for (has_other_voters, waits) in [(true, true), (false, false)] {
+            let outdated_mark = Some(SyncMark { end: LONGER, has_other_voters, is_closed: false });
+            let (log, config) = replica("1@a:1", is_empty);
+            let mode = decide_start(&DurableState { outdated_mark, ..DurableState::default() }, &log, &config);
+            assert_eq!(mode.ok().and_then(|mode| mode.repair_until), waits.then_some(LONGER), "empty: {is_empty}");
+        }
+    }
+}
