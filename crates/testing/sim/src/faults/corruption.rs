@@ -189,6 +189,10 @@ impl World {
         if !last_copies.is_empty() {
             self.allow_loss(log, &last_copies);
         }
+        if loss.is_at_end {
+            // If nothing is left of its log, the replica starts over at the leader's log start.
+            self.history.ledger.logs[log].lose_replica();
+        }
         let (Target { path, change, what, segment, .. }, offsets) = (target, loss.offsets);
         let replica = &mut self.replicas[log].hosts[host];
         replica.faults.insert(replica.segments[segment].file.inode, loss.faults);
