@@ -112,12 +112,15 @@ impl World {
             Err(error) => return Err(format!("nothing can be restored: {error}")),
         };
         self.note(format_args!("all disks are lost, and the cluster is restored: {found:?} {:?}", found.warnings));
-        let has_lost_records = self.restores.has_lost_records;
         self.note_expired();
+        let may_have_lost = |warning: &str| {
+            let mut unclean = self.history.topics.iter().filter(|topic| topic.allows_unclean_elections);
+            self.restores.has_lost_records || unclean.any(|topic| warning.contains(&topic.id.to_string()))
+        };
         let is_expected = |it: &&String| {
             self.restores.is_gap_expired(it)
                 || it.contains("skipped")
-                || has_lost_records && it.contains("previously lost records")
+                || may_have_lost(it) && it.contains("previously lost records")
         };
         if let Some(warning) = found.warnings.iter().find(|warning| !is_expected(warning)) {
             return Err(format!("the restore warns: {warning}"));
