@@ -301,8 +301,11 @@ impl Log {
         self.check_open().is_ok()
     }
 
-    /// Whether the log can be used.
-    fn check_open(&self) -> Result<(), Arc<str>> {
+    /// The same as [`is_usable`](Self::is_usable), with the reason.
+    ///
+    /// # Errors
+    /// Why the log is offline.
+    pub fn check_open(&self) -> Result<(), Arc<str>> {
         match self.closed.clone().or_else(|| self.shared.offline()) {
             Some(reason) => Err(reason),
             None => Ok(()),

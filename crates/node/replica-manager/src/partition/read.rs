@@ -662,6 +662,8 @@ impl OpenPartition {
         }
         let end = self.log.end();
         if request.last_fetched_epoch >= LeaderEpoch(0) {
+            // A leader whose disk has failed is about to be replaced, perhaps by the follower that it would truncate.
+            self.log.check_open().map_err(storage::ReadError::Offline)?;
             let known = self.log.epochs().end_offset_for(request.last_fetched_epoch, end);
             let (epoch, end_offset) = known.ok_or(ReadError::EpochOutOfRange)?;
             if request.offset < self.log.start() {
