@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    io::Read,
+    io::{ErrorKind, Read},
     num::NonZero,
     path::{Path, PathBuf},
 };
@@ -31,7 +31,12 @@ pub(crate) fn segments(data: &Path, topic: &Topic, partition: i32) -> Result<Vec
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         if let Some(base) = name.strip_suffix(".log") {
-            segments.push(Segment { base: base.parse()?, bytes: entry.metadata()?.len(), path: entry.path() });
+            let bytes = match entry.metadata() {
+                // Retention has just removed it.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                metadata => metadata?.len(),
+            };
+            segments.push(Segment { base: base.parse()?, bytes, path: entry.path() });
         }
     }
     ensure!(!segments.is_empty(), "{}-{partition} has no segment", topic.name);
