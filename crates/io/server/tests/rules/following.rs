@@ -31,7 +31,9 @@ fn servers_follow_each_other_over_their_connections() {
     let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
     let servers = [1, 2, 3].map(|id: i32| {
         let listeners = format!("PLAINTEXT://{0}:{port},CONTROLLER://{0}:{1}", host(id), port + 1);
-        let settings = settings_in(&dirs[id as usize - 1], &[("listeners", listeners.leak())]);
+        // On an overloaded machine, a session timeout would move the leadership away from the first node.
+        let settings = [("listeners", &*listeners.leak()), ("broker.session.timeout.ms", "600000")];
+        let settings = settings_in(&dirs[id as usize - 1], &settings);
         let mut config = config(&settings);
         config.node_id = id;
         config.quorum_bootstrap_servers.clear();
@@ -45,12 +47,12 @@ fn servers_follow_each_other_over_their_connections() {
         server.open().expect("nobody else has the port");
         server
     });
-    let until = |is_true: &dyn Fn() -> bool| {
+    let until = |what: &str, is_true: &dyn Fn() -> bool| {
         let is_soon_true = (0..12_000).any(|_| {
             Notify::default().pause(Duration::from_millis(5));
             is_true()
         });
-        assert!(is_soon_true);
+        assert!(is_soon_true, "timed out waiting for {what}");
     };
     let addresses = servers.each_ref().map(|server| server.listeners()[0].address);
     let mut client = Client::to(addresses[0]);
@@ -64,14 +66,14 @@ fn servers_follow_each_other_over_their_connections() {
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..CreateTopicsRequest::default() };
-    until(&|| {
+    until("three active brokers", &|| {
         servers.iter().all(|server| {
             server.node().image().cluster.brokers.values().filter(|broker| broker.is_active()).count() == 3
         })
     });
     let created = client.ask(7, &request);
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE, "{created:?}");
-    until(&|| servers.iter().all(|server| server.node().image().topics.by_name(TOPIC).is_some()));
+    until("the topic", &|| servers.iter().all(|server| server.node().image().topics.by_name(TOPIC).is_some()));
     let value = "v".repeat(1000);
     let client = std::cell::RefCell::new(client);
     let produce = || {
@@ -79,13 +81,13 @@ fn servers_follow_each_other_over_their_connections() {
         only_produced(client.borrow_mut().ask(9, &request)).error_code
     };
     // The replicas follow the metadata a moment after these are published.
-    until(&|| produce() == ErrorCode::NONE);
+    until("the first write", &|| produce() == ErrorCode::NONE);
     for _ in 0..VALUES {
         assert_eq!(produce(), ErrorCode::NONE);
     }
     let logs = dirs.each_ref().map(|dir| dir.path().join(format!("{TOPIC}-0/00000000000000000000.log")));
     let read = |path: &Path| std::fs::read(path).unwrap_or_default();
-    until(&|| logs[1..].iter().all(|log| read(log) == read(&logs[0])));
+    until("equal logs", &|| logs[1..].iter().all(|log| read(log) == read(&logs[0])));
     assert!(read(&logs[0]).len() > VALUES * value.len());
     for server in servers {
         server.stop().expect("a clean stop");
