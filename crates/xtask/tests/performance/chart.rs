@@ -14,7 +14,7 @@ struct Panel {
 const PANELS: [Panel; 4] = [
     Panel { title: "CPU time per million records (production mix)", metric: MIX_CPU, unit: "s" },
     Panel { title: "Memory (production mix)", metric: MIX_MEMORY, unit: "MiB" },
-    Panel { title: "CPU time per GiB of lagging reads (tiny batches)", metric: LAGGING_SMALL, unit: "s" },
+    Panel { title: "CPU time per GiB read (220-byte batches)", metric: LAGGING_SMALL, unit: "s" },
     Panel { title: "Restart to first write (10,000 partitions)", metric: FIRST_WRITE, unit: "s" },
 ];
 
