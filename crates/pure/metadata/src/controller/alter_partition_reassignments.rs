@@ -286,12 +286,15 @@ impl Controller {
     ) -> Result<(), ReassignmentError> {
         let configs = self.election_configs(topic);
         let whole = [&partition.isr[..], &partition.eligible_leader_replicas].concat();
-        let needed = whole.len().min(configs.min_isr).min(without_new(partition, &partition.replicas).len());
+        // A crash has taken these out of the ISR, but they have probably lost nothing.
+        let crashed = partition.last_known_elr.iter().filter(|id| partition.adding_replicas.contains(id));
+        let at_stake: SortedSet<_> = whole.iter().chain(crashed).copied().collect();
+        let needed = at_stake.len().min(configs.min_isr).min(without_new(partition, &partition.replicas).len());
         if without_new(partition, &whole).len() < needed && !configs.unclean {
             return Err(ReassignmentError::TooFewCopies { name: topic.name.to_string(), partition: index });
         }
         let (racks, kept) = (ReplicaRacks::of(self.image(), partition), without_new(partition, &whole));
-        let min_racks = configs.min_racks.min(racks.spanned(|id| whole.contains(&id)));
+        let min_racks = configs.min_racks.min(racks.spanned(|id| at_stake.contains(&id)));
         if !racks.satisfy(min_racks, |id| kept.contains(&id)) && !configs.unclean {
             return Err(ReassignmentError::TooFewRacks { name: topic.name.to_string(), partition: index });
         }

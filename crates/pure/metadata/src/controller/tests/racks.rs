@@ -111,3 +111,17 @@ fn a_reassignment_never_removes_the_only_copy_in_a_required_rack() {
     assert_eq!(agree(&mut world, &[2, 3, 4]).removing_replicas, ids(&[4]));
     assert_eq!(agree(&mut world, &[2, 3, 4, 5]).replicas, ids(&[2, 3, 5]));
 }
+
+#[test]
+fn a_reassignment_keeps_the_only_copy_in_a_required_rack_after_its_broker_crashes() {
+    let mut world = world(&[2, 4, 5]);
+    agree(&mut world, &[2, 4]);
+    assert_eq!(reassign(&mut world, Some(&[2, 3, 5]), true), ErrorCode::NONE);
+    agree(&mut world, &[2, 3, 4]);
+    let request = BrokerRegistrationRequest { rack: Some("b".into()), ..registration_of(4, 9) };
+    let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end));
+    world.apply(outcome.unwrap());
+    assert_eq!(world.partition("t", 0).isr, ids(&[2, 3]));
+    assert_eq!(agree(&mut world, &[2, 3]).removing_replicas, ids(&[4]));
+    assert_eq!(agree(&mut world, &[2, 3, 5]).replicas, ids(&[2, 3, 5]));
+}

@@ -148,6 +148,20 @@ fn a_reassignment_keeps_the_newest_records_on_the_minimum_number_of_replicas() {
 }
 
 #[test]
+fn a_copy_that_the_minimum_needs_is_not_dropped_because_its_broker_has_crashed() {
+    let crash = |crashed| {
+        let mut world = world(&[3, 2, 4]);
+        world.set("t", "min.insync.replicas", "3");
+        assert_eq!(reassign(&mut world, Some(&[5, 2, 4]), false), ErrorCode::NONE);
+        world.change("t", 0, PartitionChangeRecord { isr: Some(ids(&[3, 2, 5])), ..Default::default() });
+        world.join(crashed, 2);
+        world
+    };
+    assert_eq!(crash(3).partition("t", 0).removing_replicas, ids(&[3]));
+    assert_eq!(reassign(&mut crash(5), None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+}
+
+#[test]
 fn fewer_replicas_wait_until_all_that_stay_are_in_sync() {
     let mut world = world(&[1, 2, 3]);
     agree(&mut world, &[1, 2]);
