@@ -47,6 +47,12 @@ impl Copies {
         Ok(())
     }
 
+    /// The number of copies that were read.
+    #[must_use]
+    pub(crate) fn count(&self) -> usize {
+        self.partitions.values().map(|known| known.len()).sum()
+    }
+
     /// Describes a committed record without a copy, if there is one.
     #[must_use]
     pub(crate) fn missing(&self, transactions: &Transactions) -> Option<String> {

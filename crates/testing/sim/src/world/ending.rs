@@ -70,8 +70,8 @@ impl World {
             }
             // After several relapses, a broker stays out of the ISR for minutes.
             if self.time_ns > until && !self.is_any_recovering() {
-                // A slow disk may need longer to copy a log.
-                let lag = self.lag();
+                // A slow disk may need longer to copy a log, and a pipeline to work off its backlog.
+                let lag = self.lag() - self.history.copies.count() as i64;
                 if lag >= least_lag {
                     return Err(self.diagnose(reason));
                 }
