@@ -12,7 +12,7 @@ use server_common::{AutoTopicCreationManager, ControllerChannel, FailureTracker,
 
 use crate::{
     alter_partition::AlterPartitionManager, dir_assignments::AssignmentsManager, lifecycle::BrokerLifecycleManager,
-    producer_ids::ProducerIdManager,
+    producer_ids::ProducerIdManager, read_barrier::ReadBarrier,
 };
 
 /// See the [module](self).
@@ -24,6 +24,8 @@ pub struct ControllerClients {
     pub alter_partition: AlterPartitionManager,
     /// AllocateProducerIds.
     pub(crate) producer_ids: ProducerIdManager,
+    /// AllocateProducerIds, for the sake of its record.
+    pub(crate) read_barrier: ReadBarrier,
     /// AssignReplicasToDirs.
     pub(crate) assignments: AssignmentsManager,
     /// CreateTopics.
@@ -42,6 +44,7 @@ impl ControllerClients {
         Self {
             lifecycle,
             producer_ids: ProducerIdManager::new(waker.clone()),
+            read_barrier: ReadBarrier::new(waker.clone()),
             assignments: AssignmentsManager::default(),
             auto_topic_creation: AutoTopicCreationManager::new(waker.clone()),
             alter_partition: AlterPartitionManager::default(),
@@ -58,6 +61,7 @@ impl ControllerClients {
         // Without a registration, the controller would reject these requests.
         if channel.epoch >= 0 {
             has_response |= self.producer_ids.step(channel, failures);
+            has_response |= self.read_barrier.step(channel);
             has_response |= has_directories && self.assignments.step(channel, failures);
             has_response |= self.auto_topic_creation.step(channel, image, failures);
             has_response |= self.alter_partition.step(channel, failures);
@@ -70,6 +74,7 @@ impl ControllerClients {
     pub(crate) fn poll_timeout(&self) -> Option<Monotonic> {
         let retries = [
             self.producer_ids.retry_at(),
+            self.read_barrier.retry_at(),
             self.assignments.retry_at(),
             self.auto_topic_creation.retry_at(),
             self.alter_partition.retry_at(),

@@ -41,7 +41,7 @@ struct Abandonment {
 
 impl Abandonment {
     fn before(self, now: Monotonic) -> Option<Monotonic> {
-        (now < self.until).then(|| Monotonic(now.0.saturating_sub(self.after_ms * 1_000_000)))
+        (now < self.until).then(|| now.minus_ms(self.after_ms))
     }
 }
 

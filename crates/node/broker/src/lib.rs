@@ -22,6 +22,7 @@
 //! | `alter_partition` | ISR changes | `AlterPartitionManager` |
 //! | `dir_assignments` | Reporting the directories of replicas | `AssignmentsManager` |
 //! | `producer_ids` | Blocks of producer IDs | `ProducerIdManager` |
+//! | `read_barrier` | Proof that the metadata is current | |
 //! | [`loggers`] | Log levels that clients set | `RuntimeLoggerManager` |
 
 mod alter_partition;
@@ -36,4 +37,5 @@ pub mod loggers;
 pub mod node;
 pub mod pipeline;
 mod producer_ids;
+mod read_barrier;
 pub mod work;

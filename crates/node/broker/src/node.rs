@@ -291,11 +291,6 @@ impl Node {
         self.metadata_cache.offset()
     }
 
-    /// Whether the metadata can be at most two heartbeats behind the controller's.
-    pub(crate) fn has_current_metadata(&self, now: Monotonic) -> bool {
-        self.quorum.is_alone() || self.controller_clients.lifecycle.has_current_metadata(now)
-    }
-
     /// The enabled features and their levels, `kraft.version` included.
     #[must_use]
     pub fn finalized_features(&self) -> Vec<(String, i16)> {

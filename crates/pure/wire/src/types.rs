@@ -113,6 +113,12 @@ impl Monotonic {
         Self(self.0.saturating_add(milliseconds.saturating_mul(1_000_000)))
     }
 
+    /// The time `milliseconds` earlier, or else the earliest one.
+    #[must_use]
+    pub const fn minus_ms(self, milliseconds: u64) -> Self {
+        Self(self.0.saturating_sub(milliseconds.saturating_mul(1_000_000)))
+    }
+
     /// The time since `earlier`; zero if that is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {

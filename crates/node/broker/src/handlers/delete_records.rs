@@ -161,7 +161,7 @@ fn discard(
     let offsets = Some(asked.discard_start..asked.discard_end).filter(|offsets| !offsets.is_empty());
     let offsets = offsets.ok_or(ErrorCode::INVALID_REQUEST)?;
     // A discard cannot be undone, and outdated metadata can hide replicas and remote segments that have the records.
-    if !node.has_current_metadata(now.mono) {
+    if !node.quorum.is_alone() && !node.controller_clients.lifecycle.has_current_metadata(now.mono) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let description = format!("{}: {}-{}", asked.partition_index, offsets.start, offsets.end.0 - 1);

@@ -6,13 +6,16 @@
 //!
 //! A resource that is named twice is described twice, within the response's memory budget.
 //!
-//! On request, a node returns its [status](protocol::status) with its own configs.
+//! On request, a node returns its [status](protocol::status) with its own configs, and tells whether its metadata is
+//! [recent enough](crate::read_barrier).
+
+use std::cell::LazyCell;
 
 use metadata::{
     authorizer::{Operation, Resource},
     config::{Overrides, ResourceType, describe},
     image::ConfigResource,
-    mirror, topic_name,
+    topic_name,
 };
 use protocol::{
     ErrorCode,
@@ -38,6 +41,12 @@ pub(crate) fn handle(
 ) -> Reply<EncodedList> {
     let sections = Sections(request.status_sections);
     let status = status::LazyStatus::new(node, sections, now.mono);
+    // Taken first, so that the configs are at least as recent. Only an authorized resource starts a barrier.
+    let image = cx.image(&node.metadata_cache);
+    let is_current = LazyCell::new(|| {
+        let Ok(age_ms) = u64::try_from(request.max_metadata_age_ms) else { return true };
+        node.quorum.is_alone() || node.controller_clients.read_barrier.confirm(&image, now.mono.minus_ms(age_ms))
+    });
     let result = |resource: &DescribeConfigsResource<'_>, has_room| {
         let mut result = DescribeConfigsResult {
             resource_type: resource.resource_type,
@@ -56,8 +65,7 @@ pub(crate) fn handle(
             Ok(entries) => {
                 let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
-                let is_mirror_probe = names.as_ref().is_some_and(|it| it.contains(mirror::TOPIC_CONFIG.as_bytes()));
-                result.may_be_stale = is_mirror_probe && !node.has_current_metadata(now.mono);
+                result.may_be_stale = !*is_current;
                 if resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty() {
                     status.add_to(&mut result, |name| names.is_some() && is_wanted(name));
                 }

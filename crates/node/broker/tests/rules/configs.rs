@@ -43,7 +43,7 @@ fn describe(
         resources: vec![resource],
         include_synonyms: true,
         include_documentation: true,
-        status_sections: 0,
+        ..Default::default()
     };
     node.ask(4, &request).results.remove(0)
 }
@@ -60,7 +60,7 @@ fn what_is_named_again_is_answered_again_until_the_answer_is_full() {
         resources: [vec![resource("1"); 99], vec![resource("2")]].concat(),
         include_synonyms: false,
         include_documentation: false,
-        status_sections: 0,
+        ..Default::default()
     };
     for version in [1, 4] {
         node.node.settings.response_bytes_max = 128 << 20;
@@ -95,7 +95,7 @@ fn the_configs_of_ten_thousand_topics_fit_into_one_answer() {
         resources: vec![resource],
         include_synonyms: true,
         include_documentation: false,
-        status_sections: 0,
+        ..Default::default()
     };
     let Got::Frame(frame) = node.exchange_frame(&node.frame(4, &request)) else { panic!("no answer") };
     assert!(frame.len() * 10_000 < ResponseBudget::BYTES / 2);

@@ -191,21 +191,27 @@ fn automatic_creation_leaves_a_mirror_its_names_until_it_stops() {
 }
 
 #[test]
-fn an_isolated_broker_admits_that_a_topic_may_have_become_a_mirror() {
+fn a_broker_confirms_its_metadata_only_after_reading_a_later_record() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);
     following::create(&mut cluster, 1, &[]);
     let at = (cluster.controller().expect("there is one") + 1) % 3;
-    let mut may_be_stale = |blocked| {
-        cluster.blocked = Some((cluster.members[at].id, "raft")).filter(|_| blocked);
-        cluster.pass(5000);
+    let may_be_stale = |cluster: &mut Cluster, max_metadata_age_ms| {
         let resources = vec![DescribeConfigsResource {
             resource_type: TOPIC,
             resource_name: following::TOPIC.into(),
             configuration_keys: Some(vec![TOPIC_CONFIG.into()]),
         }];
-        cluster.ask(at, 4, &DescribeConfigsRequest { resources, ..Default::default() }).results[0].may_be_stale
+        let request = DescribeConfigsRequest { resources, max_metadata_age_ms, ..Default::default() };
+        cluster.ask(at, 4, &request).results[0].may_be_stale
     };
-    assert!(!may_be_stale(false));
-    assert!(may_be_stale(true));
+    for is_lagging in [false, true] {
+        cluster.blocked = Some((cluster.members[at].id, "raft")).filter(|_| is_lagging);
+        assert!(!may_be_stale(&mut cluster, -1), "nobody asked");
+        assert!(may_be_stale(&mut cluster, 0));
+        // Too short to miss a heartbeat.
+        cluster.pass(300);
+        assert_eq!(may_be_stale(&mut cluster, 400), is_lagging);
+        cluster.pass(500);
+    }
 }

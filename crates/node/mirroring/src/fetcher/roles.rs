@@ -21,19 +21,26 @@ use crate::source_client::{SourceClient, SourceRequest, Target, decode, rejected
 const TIMEOUT_MS: u64 = 10_000;
 const MIN_INTERVAL_MS: u64 = 100;
 
+/// How long a source broker may take to confirm its metadata, before another one is asked.
+const CONFIRM_TIMEOUT_MS: u64 = 2_000;
+
 /// What a topic is at the source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     /// A read-only mirror of this cluster's topic.
     Mirror,
-    Independent,
-    /// Independent according to a broker that may have missed the start of a mirror.
-    Unconfirmed,
+    /// Writable, or a mirror of another cluster. Any broker can lag, so this is certain only for the time `as_of`.
+    Independent { as_of: Option<Monotonic> },
+}
+
+struct Wanted {
+    name: String,
+    as_of: Option<Monotonic>,
 }
 
 struct Pending {
     request: SourceRequest,
-    topics: SortedMap<Uuid, String>,
+    topics: SortedMap<Uuid, Wanted>,
     /// The source's mirrors whose `source.cluster.id` was requested.
     mirrors: SortedSet<String>,
     sent_at: Monotonic,
@@ -44,11 +51,13 @@ struct Pending {
 pub(super) struct Roles {
     /// The last result, and when it was requested.
     known: SortedMap<Uuid, (Monotonic, Result<Role, MirrorFault>)>,
-    wanted: SortedMap<Uuid, String>,
+    wanted: SortedMap<Uuid, Wanted>,
     /// The source's mirrors with topics that do not name their source's topic ID.
     mirrors: SortedSet<String>,
     pending: Option<Pending>,
     not_before: Monotonic,
+    /// Since when the current source broker has not confirmed its metadata.
+    unconfirmed_since: Option<Monotonic>,
 }
 
 impl Roles {
@@ -57,8 +66,14 @@ impl Roles {
         self.known.get(&topic).filter(|(at, _)| *at >= since).map(|(_, result)| result.clone())
     }
 
-    pub(super) fn request(&mut self, partition: &Partition) {
-        self.wanted.entry(partition.topic_id()).or_insert_with(|| partition.topic().to_owned());
+    /// With `as_of`, the source has to prove that its response reflects every change from before that time.
+    pub(super) fn request(&mut self, partition: &Partition, as_of: Option<Monotonic>) {
+        self.want(partition.topic_id(), partition.topic(), as_of);
+    }
+
+    fn want(&mut self, topic: Uuid, name: &str, as_of: Option<Monotonic>) {
+        let wanted = self.wanted.entry(topic).or_insert_with(|| Wanted { name: name.to_owned(), as_of });
+        wanted.as_of = wanted.as_of.max(as_of);
     }
 
     pub(super) fn forget(&mut self, topic: Uuid) {
@@ -82,12 +97,14 @@ impl Roles {
             configuration_keys: Some(keys),
         };
         let mut resources: Vec<_> =
-            topics.values().map(|name| resource(ResourceType::Topic, name, vec![TOPIC_CONFIG.into()])).collect();
+            topics.values().map(|it| resource(ResourceType::Topic, &it.name, vec![TOPIC_CONFIG.into()])).collect();
         if !mirrors.is_empty() {
             let names = mirrors.iter().map(|mirror| config_name(mirror, keys::SOURCE_CLUSTER_ID).into());
             resources.push(resource(ResourceType::Broker, "", names.collect()));
         }
-        let request = DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() };
+        let as_of = topics.values().filter_map(|it| it.as_of).max();
+        let max_metadata_age_ms = as_of.map_or(-1, |as_of| now.since(as_of).as_millis() as i64);
+        let request = DescribeConfigsRequest { resources, max_metadata_age_ms, ..DescribeConfigsRequest::default() };
         let request = client.send(context.outbox, Target::Any, request, i16::MAX, now.plus_ms(TIMEOUT_MS));
         (self.pending, self.not_before) =
             (Some(Pending { request, topics, mirrors, sent_at: now }), now.plus_ms(MIN_INTERVAL_MS));
@@ -108,7 +125,21 @@ impl Roles {
             value(results.get(&(kind.code(), name.as_bytes())).copied(), key)
         };
         let cluster_id = &context.replicas.dirs.metadata().log_dir.meta().cluster_id;
-        for (&id, name) in topics.iter() {
+        let is_stale = results.values().any(|it| it.may_be_stale);
+        let has_timed_out = self.note_staleness(is_stale, client, context.now.mono);
+        if is_stale {
+            self.mirrors.extend(mirrors.iter().cloned());
+        }
+        for (&id, &Wanted { ref name, as_of }) in topics.iter() {
+            if is_stale && as_of.is_some() {
+                if has_timed_out {
+                    let detail = "a source broker is not in contact with its controller".to_owned();
+                    self.known.insert(id, (sent_at, Err(MirrorFault { kind: MirrorFaultKind::Unreachable, detail })));
+                } else {
+                    self.want(id, name, as_of);
+                }
+                continue;
+            }
             let mirror = lookup(ResourceType::Topic, name, TOPIC_CONFIG)
                 .map(|text| text.and_then(|text| text.parse().ok()).filter(TopicMirror::is_read_only));
             let mirrors_us = match mirror {
@@ -117,7 +148,7 @@ impl Roles {
                 Ok(Some(TopicMirror { source_topic_id: Some(source), .. })) => Ok(source == id),
                 Ok(Some(mirror)) if !mirrors.contains(&mirror.name) => {
                     self.mirrors.insert(mirror.name);
-                    self.wanted.insert(id, name.clone());
+                    self.want(id, name, as_of);
                     continue;
                 }
                 // A mirror that has not reached its source yet may turn out to be one of this cluster.
@@ -126,20 +157,21 @@ impl Roles {
                         .map(|source| source.is_none_or(|source| source == *cluster_id))
                 }
             };
-            let result = results.get(&(ResourceType::Topic.code(), name.as_bytes()));
-            let role = mirrors_us.map(|mirrors_us| match mirrors_us {
-                true => Role::Mirror,
-                false if result.is_some_and(|it| it.may_be_stale) => Role::Unconfirmed,
-                false => Role::Independent,
-            });
-            if role == Ok(Role::Unconfirmed) {
-                protocol::mark!("mirror.doubts-source-broker");
-                // The next request goes to another broker.
-                client.disconnect(Target::Any);
-            }
+            let role = mirrors_us.map(|mirrors_us| if mirrors_us { Role::Mirror } else { Role::Independent { as_of } });
             self.known.insert(id, (sent_at, role));
         }
         topics.keys().copied().collect()
+    }
+
+    /// Returns whether the source broker has been stale for too long. The next request then goes to another one.
+    fn note_staleness(&mut self, is_stale: bool, client: &mut SourceClient, now: Monotonic) -> bool {
+        self.unconfirmed_since = is_stale.then(|| self.unconfirmed_since.unwrap_or(now));
+        let has_timed_out = self.unconfirmed_since.take_if(|since| now >= since.plus_ms(CONFIRM_TIMEOUT_MS)).is_some();
+        if has_timed_out {
+            protocol::mark!("mirror.doubts-source-broker");
+            client.disconnect(Target::Any);
+        }
+        has_timed_out
     }
 }
 

@@ -234,22 +234,20 @@ impl Slot {
         let (partition, now, is_aligned) = (&self.tracked.partition, context.now.mono, self.copier.is_aligned());
         let is_joining = self.term.mirror.state == TopicState::LogAlignment && !is_aligned;
         if is_joining {
-            let blocked = |kind, detail: &str| Some(Some(MirrorFault { kind, detail: detail.to_owned() }));
+            // Two mirrors of each other would replace the groups' offsets with their lagging copies. Each looks at the
+            // other after its own start is committed, so at least one of them waits.
+            let began_at = Some(self.term_began_at);
             let fault = match roles.role(partition.topic_id(), self.term_began_at) {
-                None => Some(None),
-                Some(Ok(Role::Independent)) => None,
-                Some(Ok(Role::Mirror)) => blocked(
-                    MirrorFaultKind::SourceIsMirror,
-                    "the source still mirrors this topic from this cluster; stop that mirror",
-                ),
-                // Two mirrors of each other would replace the groups' offsets with their lagging copies.
-                Some(Ok(Role::Unconfirmed)) => {
-                    blocked(MirrorFaultKind::Unreachable, "a source broker is not in contact with its controller")
+                Some(Ok(Role::Independent { as_of })) if as_of >= began_at => None,
+                None | Some(Ok(Role::Independent { .. })) => Some(None),
+                Some(Ok(Role::Mirror)) => {
+                    let detail = "the source still mirrors this topic from this cluster; stop that mirror".to_owned();
+                    Some(Some(MirrorFault { kind: MirrorFaultKind::SourceIsMirror, detail }))
                 }
                 Some(Err(fault)) => Some(Some(fault)),
             };
             if let Some(fault) = fault {
-                roles.request(partition);
+                roles.request(partition, began_at);
                 let retry_ms = if fault.is_some() { SLOW_RETRY_MS } else { RETRY_MS };
                 return self.copier.postpone(fault, now.plus_ms(retry_ms));
             }
@@ -274,11 +272,11 @@ impl Slot {
         }
         let grown_at = *stop.grown_at.get_or_insert(now);
         match roles.role(partition.topic_id(), seen_at) {
-            None => roles.request(partition),
+            None => roles.request(partition, None),
             Some(Ok(Role::Mirror)) => {
                 *stop = AfterStop { baseline: Some(end), grown_at: None, writes: SourceWrites::None }
             }
-            Some(Ok(Role::Independent | Role::Unconfirmed)) => stop.writes = SourceWrites::Since(grown_at),
+            Some(Ok(Role::Independent { .. })) => stop.writes = SourceWrites::Since(grown_at),
             Some(Err(_)) if stop.writes == SourceWrites::None => stop.writes = SourceWrites::Unknown,
             Some(Err(_)) => {}
         }

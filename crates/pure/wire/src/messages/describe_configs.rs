@@ -18,6 +18,9 @@ pub struct DescribeConfigsRequest<'a> {
     /// Milena's own: the [sections](crate::status::Sections) of its status that a node returns with its own configs.
     #[field(versions = "4+", tag = 20000, ignorable)]
     pub status_sections: i32,
+    /// Milena's own: asks whether the results have every change that is older than this. -1 does not ask.
+    #[field(versions = "4+", default = -1, tag = 20001, ignorable)]
+    pub max_metadata_age_ms: i64,
 }
 
 /// The configs of one resource to return.
@@ -98,7 +101,7 @@ pub struct DescribeConfigsResult<'a> {
     /// Milena's own: an encoded [`StatusReport`](crate::status::StatusReport); empty if not requested.
     #[field(versions = "4+", tag = 20000, ignorable)]
     pub node_status: Bytes<'a>,
-    /// Milena's own, if the request names `milena.mirror`: whether this broker may have missed changes of the metadata.
+    /// Milena's own: the broker has not confirmed `max_metadata_age_ms` yet. It tries to, so ask it again.
     #[field(versions = "4+", tag = 20001, ignorable)]
     pub may_be_stale: bool,
 }

@@ -327,12 +327,7 @@ impl Operator {
             self.steps[0] = Step::CatchUp { deadline_ns, stop };
             return Ok(Some(Action::Sleep(2 * POLL_NS)));
         }
-        let is_listed = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
-        // The source passes its alignment this early only if a broker here was isolated as our mirror began, and has
-        // not missed a heartbeat yet. Our lower offsets may then have replaced the source's own.
-        let is_mutual =
-            regions.clusters[other(side)].mirror.as_ref().is_some_and(|it| it.is_copying() && it.aligned_at.is_some());
-        self.may_repeat_input = is_listed || is_mutual;
+        self.may_repeat_input = reports.omissions().iter().any(|(_, it)| it.resource.as_deref() == Some(GROUP));
         if !regions.clusters[other(side)].is_writable() {
             regions.ledger.fence(other(side));
         }
