@@ -370,11 +370,12 @@ impl ProducerStates {
                 None if known.is_none() && !begun.is_some_and(|begun| begun.adds_partition) => None,
                 _ => Some(0),
             };
+            // Only a hint for a producer without a known sequence: a late repeat also begins a verification.
             let refused = if known.is_none() { refused.first(header) } else { None };
             let awaited = [begun.map(|begun| begun.lowest_sequence), refused];
             let lowest = awaited.into_iter().flatten().find(|lowest| comes_after(first, *lowest));
             let lowest = lowest.filter(|_| !bugs::on("later-batch-overtakes"));
-            if let Some(expected) = next.filter(|next| *next != first).or(lowest) {
+            if let Some(expected) = next.or(lowest).filter(|expected| *expected != first) {
                 return Err(SequenceError::OutOfOrder { producer_id, found: first, expected });
             }
         }

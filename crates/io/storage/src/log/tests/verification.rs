@@ -89,6 +89,19 @@ fn no_batch_overtakes_one_that_may_be_sent_again() {
 }
 
 #[test]
+fn a_late_repeat_does_not_hold_back_the_next_transaction() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(small());
+    let (first, second) = (record(0, 0), record(0, 1));
+    append(&mut log, &first).unwrap();
+    end(&mut log, 1, &abort(0, 0)).unwrap();
+    let guard = begun(&mut log, &first, false);
+    assert_eq!(append_with(&mut log, &first, AppendOrigin::Client(guard.as_ref())).unwrap().offsets.start, Offset(0));
+    let guard = begun(&mut log, &second, false);
+    assert_eq!(append_with(&mut log, &second, AppendOrigin::Client(guard.as_ref())).unwrap().offsets.start, Offset(2));
+}
+
+#[test]
 fn in_version_two_an_unknown_producer_begins_at_zero() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(small());
