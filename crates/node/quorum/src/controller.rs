@@ -545,6 +545,7 @@ impl QuorumController {
                 Due::Recover(_) => ALL_DIED,
                 Due::Balance => "auto.leader.rebalance.enable is true",
                 Due::Unclean => "unclean.leader.election.enable is true",
+                Due::Reassign => "min.insync.replicas or milena.min.insync.racks changed",
                 Due::Time | Due::Sweep => "periodic check",
             };
             done = active

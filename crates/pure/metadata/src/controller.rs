@@ -119,6 +119,8 @@ pub struct Controller {
     replicas: ReplicaIndex,
     /// The offset of each broker's current registration.
     registered_at: SortedMap<BrokerId, Offset>,
+    /// The offset of the last change of `min.insync.replicas` or `milena.min.insync.racks`.
+    minimums_changed_at: Offset,
     /// The node IDs of the quorum's voters. Raft keeps them, so they are not in the image.
     voters: Vec<i32>,
     doubted: Doubted,
@@ -144,6 +146,7 @@ impl Controller {
             loader: Loader::default(),
             replicas: ReplicaIndex::default(),
             registered_at: SortedMap::new(),
+            minimums_changed_at: Offset::ZERO,
             voters: Vec::new(),
             doubted: Doubted::new(),
             impairments: Impairments::default(),
@@ -194,6 +197,9 @@ impl Controller {
                 self.vacated.remove(&broker.broker_id);
             }
             MetadataRecord::UnregisterBroker(broker) => _ = self.registered_at.remove(&broker.broker_id),
+            MetadataRecord::Config(config) if alter_configs::is_minimum(&config.name.to_text()) => {
+                self.minimums_changed_at = offset;
+            }
             _ => {}
         }
         let changed = Changed::by(&record);

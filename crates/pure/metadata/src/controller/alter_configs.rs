@@ -273,8 +273,13 @@ pub(super) fn clear_elr<'a>(
         _ => String::new(),
     };
     let concerns = matches!(kind, ResourceType::Topic | ResourceType::Broker);
-    (concerns && changed.any(|config| config == "min.insync.replicas" || config == MIN_INSYNC_RACKS))
+    (concerns && changed.any(|config| is_minimum(config)))
         .then(|| ClearElrRecord { topic_name: topic_name.into() }.into())
+}
+
+/// Whether a config says how many replicas or racks must be in sync.
+pub(super) fn is_minimum(config: &str) -> bool {
+    config == "min.insync.replicas" || config == MIN_INSYNC_RACKS
 }
 
 fn text(text: &Str<'_>) -> String {

@@ -38,6 +38,8 @@ use protocol::{
 use super::{
     Controller, Outcome,
     create_partitions::AssignmentError,
+    elections::ELECTIONS_MAX,
+    leader_and_isr::ElectionConfigs,
     partition_change::{NO_LEADER, PartitionChange},
     unclean_recovery::is_isr_in_doubt,
 };
@@ -225,6 +227,16 @@ impl Controller {
             return Err(ReassignmentError::NoLeader { name: topic.name.to_string(), partition: index });
         }
         Ok(record.map(MetadataRecord::from))
+    }
+
+    /// Completes the reassignments that only an earlier minimum of replicas or racks has held back.
+    pub(super) fn complete_reassignments(&self) -> Outcome<()> {
+        let reassigning = self.with_configs(self.image().topics.partitions_in(Condition::Reassigning));
+        let records = reassigning.filter_map(|(topic, index, partition, configs)| {
+            let change = PartitionChange::new(self.image(), partition, ElectionConfigs { unclean: false, ..configs });
+            change.record(topic.id, index).filter(|record| record.replicas.is_some())
+        });
+        Outcome { atomic: false, ..Outcome::atomic(records.take(ELECTIONS_MAX).map(Into::into).collect(), ()) }
     }
 
     /// Adds the new replicas of a partition to the present ones.

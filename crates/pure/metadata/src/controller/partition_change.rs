@@ -204,8 +204,8 @@ impl<'a> PartitionChange<'a> {
         if isr.is_empty() || is_any_missing || reduces && !contains_all(&isr, &replicas) {
             return;
         }
-        // A replica that is being removed may have the only complete copy in a required rack, even if a crash has taken
-        // it out of the ISR.
+        // A replica that is being removed may have all records even if it is not listed as complete: a crash takes it
+        // out of the ISR and the eligible replicas. It may be the only copy in a required rack.
         let racks = ReplicaRacks::new(&self.replicas, &[], |id| rack_of(self.image, id));
         let spanned = |brokers: &[BrokerId]| racks.spanned(|id| brokers.contains(&id));
         let complete = [&self.isr[..], &self.partition.isr, &self.partition.eligible_leader_replicas].concat();
@@ -215,10 +215,8 @@ impl<'a> PartitionChange<'a> {
         }
         // Or one of the copies that `min.insync.replicas` promised, if a replica that stays has fallen behind.
         let has_all = |id: &&BrokerId| complete.contains(id) && !(self.is_unclean && self.leaves == Some(**id));
-        let may_have_all = |id: &&BrokerId| complete.contains(id) || self.partition.last_known_elr.contains(id);
-        let (kept, dropped) =
-            (replicas.iter().filter(has_all).count(), self.removing.iter().filter(may_have_all).count());
-        if kept < self.min_isr.min(kept + dropped).min(replicas.len()) {
+        let kept = replicas.iter().filter(has_all).count();
+        if kept < self.min_isr.min(kept + self.removing.len()).min(replicas.len()) {
             return;
         }
         (self.isr, self.replicas) = (isr, replicas);

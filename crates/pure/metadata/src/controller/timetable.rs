@@ -6,7 +6,7 @@ use std::fmt;
 
 use protocol::{
     stored::metadata::NoOpRecord,
-    types::{BrokerId, Monotonic, Now},
+    types::{BrokerId, Monotonic, Now, Offset},
 };
 
 use super::{Controller, Outcome, Sessions};
@@ -23,6 +23,8 @@ pub enum Due {
     Balance,
     /// Partitions without a leader get one that may lack records.
     Unclean,
+    /// Reassignments complete, because fewer replicas or racks must be in sync now.
+    Reassign,
     /// The log notes how long brokers or directories have been away; see [`unclean_recovery`](super::unclean_recovery).
     Time,
     /// Expired delegation tokens are removed.
@@ -43,6 +45,7 @@ impl fmt::Display for Due {
             }
             Self::Balance => f.write_str("electing preferred leaders"),
             Self::Unclean => f.write_str("electing unclean leaders for offline partitions, which may lose records"),
+            Self::Reassign => f.write_str("completing partition reassignments"),
             Self::Sweep => f.write_str("removing expired delegation tokens"),
             Self::Time => {
                 f.write_str("recording in the metadata log how long brokers or log directories have been offline")
@@ -61,6 +64,8 @@ pub struct Timetable {
     unclean_ms: u64,
     /// The [`unclean_recovery_version`](Controller::unclean_recovery_version) when logs were last compared.
     recovered: Option<u64>,
+    /// The last change of a minimum after which the reassignments were checked.
+    minimums_checked: Option<Offset>,
     /// The fenced brokers when somebody last looked.
     fenced: Vec<BrokerId>,
     /// When to note the time in the log, if a broker or a log directory is away then.
@@ -86,6 +91,7 @@ impl Timetable {
             unclean_at: now.plus_ms(unclean_ms),
             unclean_ms,
             recovered: None,
+            minimums_checked: None,
             fenced: Vec::new(),
             note_time_at: None,
         }
@@ -129,6 +135,13 @@ impl Controller {
             if !outcome.records.is_empty() {
                 return Some(outcome.map(Due::Recover));
             }
+        }
+        if timetable.minimums_checked != Some(self.minimums_changed_at) {
+            let outcome = self.complete_reassignments();
+            if !outcome.records.is_empty() {
+                return Some(outcome.map(|()| Due::Reassign));
+            }
+            timetable.minimums_checked = Some(self.minimums_changed_at);
         }
         let fenced = self.image().cluster.brokers.values().filter(|broker| broker.fenced);
         if timetable.is_time_to_note(fenced.map(|broker| broker.id).collect(), || self.is_directory_away(), [now, next])

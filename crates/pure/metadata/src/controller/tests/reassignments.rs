@@ -157,8 +157,28 @@ fn a_copy_that_the_minimum_needs_is_not_dropped_because_its_broker_has_crashed()
         world.join(crashed, 2);
         world
     };
-    assert_eq!(crash(3).partition("t", 0).removing_replicas, ids(&[3]));
+    let mut world = crash(3);
+    for isr in [&[2][..], &[2, 5]] {
+        assert_eq!(agree(&mut world, isr).removing_replicas, ids(&[3]));
+    }
     assert_eq!(reassign(&mut crash(5), None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+}
+
+#[test]
+fn a_lower_minimum_completes_a_reassignment_that_waited_for_it() {
+    let mut world = world(&[1, 2]);
+    world.set("t", "min.insync.replicas", "2");
+    assert_eq!(reassign(&mut world, Some(&[3, 2]), false), ErrorCode::NONE);
+    world.change("t", 0, PartitionChangeRecord { isr: Some(ids(&[1, 3])), ..Default::default() });
+    let mut timetable = Timetable::begin(world.controller.layers(), world.now);
+    let mut due = |world: &mut World| {
+        let outcome = world.controller.due(&world.sessions, &mut timetable, world.now);
+        outcome.map(|outcome| world.apply(outcome))
+    };
+    assert_eq!(due(&mut world), None);
+    world.set("t", "min.insync.replicas", "1");
+    assert_eq!([due(&mut world), due(&mut world)], [Some(Due::Reassign), None]);
+    assert_eq!(lists(&world.partition("t", 0)), [vec![3, 2], vec![], vec![]]);
 }
 
 #[test]
