@@ -45,7 +45,7 @@ pub(crate) fn handle(
     let image = cx.image(&node.metadata_cache);
     let is_current = LazyCell::new(|| {
         let Ok(age_ms) = u64::try_from(request.max_metadata_age_ms) else { return true };
-        node.quorum.is_alone() || node.controller_clients.read_barrier.confirm(&image, now.mono.minus_ms(age_ms))
+        node.controller_clients.read_barrier.confirm(&image, now.mono.minus_ms(age_ms))
     });
     let result = |resource: &DescribeConfigsResource<'_>, has_room| {
         let mut result = DescribeConfigsResult {

@@ -56,7 +56,8 @@ pub(super) struct Roles {
     mirrors: SortedSet<String>,
     pending: Option<Pending>,
     not_before: Monotonic,
-    /// Since when the current source broker has not confirmed its metadata.
+    /// The topics of a stale response. They are requested again by themselves, since newer ones need newer metadata.
+    unconfirmed: SortedMap<Uuid, Wanted>,
     unconfirmed_since: Option<Monotonic>,
 }
 
@@ -86,11 +87,12 @@ impl Roles {
         let now = context.now.mono;
         match &self.pending {
             Some(pending) => return Some(pending.request.deadline()),
-            None if self.wanted.is_empty() => return None,
+            None if self.wanted.is_empty() && self.unconfirmed.is_empty() => return None,
             None if now < self.not_before => return Some(self.not_before),
             None => {}
         }
-        let (topics, mirrors) = (std::mem::take(&mut self.wanted), std::mem::take(&mut self.mirrors));
+        let topics = std::mem::take(if self.unconfirmed.is_empty() { &mut self.wanted } else { &mut self.unconfirmed });
+        let mirrors = std::mem::take(&mut self.mirrors);
         let resource = |kind: ResourceType, name: &str, keys: Vec<Str<'static>>| DescribeConfigsResource {
             resource_type: kind.code(),
             resource_name: name.to_owned().into(),
@@ -136,7 +138,7 @@ impl Roles {
                     let detail = "a source broker is not in contact with its controller".to_owned();
                     self.known.insert(id, (sent_at, Err(MirrorFault { kind: MirrorFaultKind::Unreachable, detail })));
                 } else {
-                    self.want(id, name, as_of);
+                    self.unconfirmed.insert(id, Wanted { name: name.clone(), as_of });
                 }
                 continue;
             }
