@@ -104,6 +104,6 @@ pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server, &dyn Fn())) 
         (End::Asked, Err(error)) => {
             bail!("the node did not shut down cleanly and will recover at the next startup: {error}")
         }
-        (End::Trouble(_), _) => bail!("the node stopped because of this error; fix it and restart the node"),
+        (End::Trouble(_), _) => bail!("the node stopped because of an earlier error; fix it and restart the node"),
     }
 }
