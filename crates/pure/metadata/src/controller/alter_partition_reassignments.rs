@@ -234,7 +234,9 @@ impl Controller {
         let reassigning = self.with_configs(self.image().topics.partitions_in(Condition::Reassigning));
         let records = reassigning.filter_map(|(topic, index, partition, configs)| {
             let change = PartitionChange::new(self.image(), partition, ElectionConfigs { unclean: false, ..configs });
-            change.record(topic.id, index).filter(|record| record.replicas.is_some())
+            let record = change.record(topic.id, index)?;
+            let completes = record.adding_replicas.is_some() || record.removing_replicas.is_some();
+            (completes && record.leader != NO_LEADER).then_some(record)
         });
         Outcome { atomic: false, ..Outcome::atomic(records.take(ELECTIONS_MAX).map(Into::into).collect(), ()) }
     }

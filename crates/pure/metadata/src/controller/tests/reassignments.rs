@@ -176,6 +176,10 @@ fn a_lower_minimum_completes_a_reassignment_that_waited_for_it() {
         outcome.map(|outcome| world.apply(outcome))
     };
     assert_eq!(due(&mut world), None);
+    world.controller.note_refusing(BrokerId(3), true);
+    world.set("t", "min.insync.replicas", "1");
+    assert_eq!(due(&mut world), None, "the new replica could not lead");
+    world.controller.note_refusing(BrokerId(3), false);
     world.set("t", "min.insync.replicas", "1");
     assert_eq!([due(&mut world), due(&mut world)], [Some(Due::Reassign), None]);
     assert_eq!(lists(&world.partition("t", 0)), [vec![3, 2], vec![], vec![]]);
