@@ -1,4 +1,4 @@
-//! The documented behavior of other products, imitated by a proxy that rewrites a real broker's responses.
+//! Unusual sources, imitated by a proxy that rewrites a real broker's responses. Most are other vendors' products.
 
 use std::{
     net::{Shutdown, TcpListener},
@@ -227,4 +227,29 @@ fn iam_authentication_of_msk_is_rejected_by_name() {
         let rejected = rejection(&west, &format!("mirror create dr --mirror-config {}", file.path().display()));
         assert!(rejected.contains("IAM authentication of Amazon MSK is not supported"), "{rejected}");
     }
+}
+
+#[test]
+fn an_existing_topic_is_not_copied_while_its_source_cannot_confirm_its_metadata() {
+    let (was_asked, has_recovered) = (AtomicBool::new(false), Arc::new(AtomicBool::new(false)));
+    let confirms = Arc::clone(&has_recovered);
+    let (east, proxy) = behind_proxy("", move |exchange| {
+        exchange.edit::<DescribeConfigsRequest<'_>>(|response| {
+            for result in &mut response.results {
+                // The real broker needs one round trip to its controller, and this one stays in that state.
+                result.may_be_stale |=
+                    was_asked.fetch_or(result.may_be_stale, Ordering::Relaxed) && !confirms.load(Ordering::Relaxed);
+            }
+        });
+    });
+    let west = west("");
+    fill(&east, "orders", 3);
+    west.create("orders", "--partitions 1");
+    west.ok(&format!("mirror create dr --source {proxy}"));
+    west.ok("mirror start dr --topics orders --yes");
+    let fault = "not in contact with its controller";
+    west.until(|| json(&west, "mirror describe dr").to_string().contains(fault).then_some(()));
+    assert_eq!(west.ok("consume orders"), "");
+    has_recovered.store(true, Ordering::Relaxed);
+    await_records(&west, "orders", &numbers(0..3));
 }
