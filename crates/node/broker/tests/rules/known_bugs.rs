@@ -19,6 +19,7 @@ use crate::{
         the_last_leader_waits_for_the_replica_that_has_what_it_lost,
     },
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
+    moves::a_move_that_is_canceled_after_its_source_has_failed_loses_nothing,
     repair::{
         consumers_get_every_record_although_each_replica_is_corrupt,
         the_oldest_segment_comes_back_instead_of_moving_the_log_start,
@@ -48,7 +49,7 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 29] = [
+const BUGS: [(&str, fn()); 30] = [
     ("reads-are-not-verified", consumers_get_every_record_although_each_replica_is_corrupt),
     ("segment-list-is-ignored", the_oldest_segment_comes_back_instead_of_moving_the_log_start),
     ("outdated-follower-continues", a_replica_from_an_old_backup_does_not_bring_deleted_keys_back),
@@ -57,6 +58,7 @@ const BUGS: [(&str, fn()); 29] = [
     ("remote-segments-are-not-verified", a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted),
     ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),
     ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),
+    ("canceled-move-deletes-last-copy", a_move_that_is_canceled_after_its_source_has_failed_loses_nothing),
     ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),
     ("deletion-hangs-in-stalled-dir", a_replica_in_a_stalled_directory_is_deleted_only_after_the_stall),
     ("stalled-controller-stays-active", an_active_controller_that_is_stuck_on_a_stalled_disk_resigns_within_a_session),

@@ -275,6 +275,30 @@ fn a_partition_stays_where_it_is_if_the_directory_fails_that_it_goes_to() {
 }
 
 #[test]
+pub(crate) fn a_move_that_is_canceled_after_its_source_has_failed_loses_nothing() {
+    for skip in 0..20 {
+        let node = TestNode::with(TWO);
+        ["other", "t"].into_iter().for_each(|topic| _ = node.topic(topic, 1, &[]));
+        assert_eq!(places(&node, "t")[1], Some(vec![0]));
+        node.produced("t", batch(&["first"]));
+        node.moves.set(0);
+        assert_eq!(send(&node, "t", 0, "/disk-a"), GOOD);
+        let path_contains = Some("/disk-b".to_owned());
+        node.disk.fail(FaultRule { operation: None, path_contains, skip, times: u64::MAX });
+        node.moves.set(usize::MAX);
+        node.work();
+        // A request does this if it arrives before the partition is marked as offline.
+        for (partition, ..) in node.node.replicas.mover.moves() {
+            node.node.replicas.mover.send(&partition, &partition.dir().expect("it exists"));
+        }
+        node.pass_ms(1000);
+        let node = node.kill();
+        node.pass_ms(1000);
+        assert_eq!(node.all_values("t", 0), ["first"], "after {skip} operations");
+    }
+}
+
+#[test]
 fn a_move_that_was_granted_is_made_even_if_the_node_dies_before_it_begins() {
     for end in [TestNode::restart, TestNode::kill] {
         let node = two_disks();

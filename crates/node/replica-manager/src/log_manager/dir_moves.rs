@@ -16,7 +16,7 @@
 //! | the node stops or dies | the next start goes on with the copy |
 //! | the target disk has so little space that producers would be slowed down | the move waits |
 //! | the target directory fails | the move ends, and the partition stays where it was |
-//! | the current directory fails | the partition is offline; the next start goes on |
+//! | the current directory fails | the partition is offline; the copy stays, and the next start goes on |
 //! | a part of the log is damaged | the move waits for the repair, unless that part is already copied |
 //!
 //! Each worker takes the move that has waited longest and does one step of it ([`dir_move_step`]). The simulator can
@@ -31,6 +31,7 @@ use std::sync::{
 
 use parking_lot::Mutex;
 use protocol::{
+    bugs,
     sorted::SortedMap,
     types::{Monotonic, Now, Offset, TopicPartition, Uuid},
 };
@@ -378,7 +379,13 @@ fn advance(
     if !has_heard(replicas, &work) {
         return Next::Go(Some(work), now.mono.plus_ms(NAP_MS));
     }
-    let Some(to) = to.filter(|to| Arc::ptr_eq(&work.partition, partition) && to.id == work.to.id) else {
+    let to = to.filter(|_| Arc::ptr_eq(&work.partition, partition));
+    // The log may have failed just after it gave way to the copy, which is then all that is left. A start finds out.
+    let has_failed = partition.dir().is_some_and(|dir| dir.is_offline());
+    if to.is_some() && has_failed && !bugs::on("canceled-move-deletes-last-copy") {
+        return Next::Go(Some(work), now.mono.plus_ms(NAP_MS));
+    }
+    let Some(to) = to.filter(|to| to.id == work.to.id) else {
         return retreat(replicas, work, now);
     };
     // At most the bytes of one second, or it would take long until a new limit counts.
