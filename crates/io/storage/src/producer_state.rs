@@ -459,6 +459,13 @@ impl ProducerStates {
         None
     }
 
+    /// Ends a producer's open transaction without a marker.
+    pub(crate) fn forget_transaction(&mut self, producer_id: ProducerId) {
+        if let Some(start) = self.producers.get_mut(&producer_id).and_then(|it| it.transaction_start.take()) {
+            self.open.remove(&start);
+        }
+    }
+
     /// The start of the oldest transaction without a marker below `high_watermark`. Markers below it are forgotten,
     /// because the high watermark never decreases.
     ///

@@ -14,7 +14,7 @@ use crate::{
 };
 use protocol::{
     bugs,
-    types::{Offset, Uuid},
+    types::{Offset, OffsetRange, ProducerId, Uuid},
 };
 
 impl Log {
@@ -77,6 +77,7 @@ impl Log {
         self.cleaning.loaded_end = self.end;
         self.producers.recall_earlier_batches(&before_loss.map_or(known, |own| own.producers));
         let at_stored_end = self.replay_producers(from.max(first), stored_end)?;
+        self.forget_compacted_transactions();
         if usable && from >= stored_end {
             return Ok(());
         }
@@ -141,6 +142,29 @@ impl Log {
         }
         sync.producers_lag = Some(replayed);
         Ok(at_boundary)
+    }
+
+    /// Ends the open transactions that have no batches. A snapshot keeps a transaction open even after compaction has
+    /// removed its batches, and then its marker.
+    fn forget_compacted_transactions(&mut self) {
+        let open = self.producers.open_transactions().filter(|(start, _)| *start >= self.local_start());
+        let compacted = open.filter(|(start, id)| self.may_have_gaps() && self.has_lost_all_batches(*id, *start));
+        for (_, producer_id) in compacted.collect::<Vec<_>>() {
+            self.producers.forget_transaction(producer_id);
+        }
+    }
+
+    /// Whether it is certain that a producer has no records from `start` on.
+    fn has_lost_all_batches(&self, producer_id: ProducerId, start: Offset) -> bool {
+        let has_none = |offsets: OffsetRange| {
+            let mut is_found = false;
+            let walked = self.each_header(offsets.clone(), |header| {
+                is_found |= header.producer_id == producer_id && header.record_count > 0;
+            });
+            walked.is_ok() && !is_found && self.segments.iter().all(|segment| segment.hole_in(&offsets).is_none())
+        };
+        // Usually, the first batch is there.
+        has_none(start..start.plus(1)) && has_none(start..self.end)
     }
 
     /// The newest valid snapshot up to `until`.
