@@ -101,6 +101,10 @@ impl World {
     fn mirrored_log(&self, partition: usize) -> Option<&CommittedLog> {
         self.history.ledger.logs.iter().find(|log| log.is_mirrored && log.partition == partition)
     }
+
+    pub(super) fn has_discarded(&self, partition: usize, offset: i64) -> bool {
+        self.mirrored_log(partition).is_some_and(|log| log.discarded.iter().any(|offsets| offsets.contains(&offset)))
+    }
 }
 
 impl Regions {
@@ -112,11 +116,25 @@ impl Regions {
         changed.iter().for_each(|host| self.observe_metadata(side, *host));
         for host in changed {
             for partition in 0..PARTITIONS {
+                self.expect_gaps_of(side, partition);
                 self.observe_log(side, host, partition)
                     .map_err(|what| format!("{}, host {host}, {TOPIC}-{partition}: {what}", NAMES[side]))?;
             }
         }
         Ok(())
+    }
+
+    /// The other cluster copies the gaps where this one has discarded records that were never committed.
+    fn expect_gaps_of(&mut self, side: Side, partition: usize) {
+        let abandoned = self.clusters[side].world.mirrored_log(partition).map(|log| log.abandoned.clone());
+        let mut logs = self.clusters[other(side)].world.history.ledger.logs.iter_mut();
+        let Some(copy) = logs.find(|log| log.is_mirrored && log.partition == partition) else { return };
+        for offsets in abandoned.into_iter().flatten() {
+            if !copy.abandoned.contains(&offsets) {
+                copy.discarded.push(offsets.clone());
+                copy.abandoned.push(offsets);
+            }
+        }
     }
 
     fn observe_metadata(&mut self, side: Side, host: usize) {

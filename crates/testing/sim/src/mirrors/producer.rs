@@ -218,7 +218,10 @@ impl Producer {
         regions.note(self.side, format_args!("{values:?} are acknowledged at {TOPIC}-{partition}:{base_offset}"));
         self.sequences[partition] += values.len() as i32;
         for (offset, value) in (base_offset..).zip(values) {
-            regions.ledger.acknowledge(self.side, partition, offset, value)?;
+            // The operator may accept the loss of a record while its producer still waits for the response.
+            if !regions.clusters[self.side].world.has_discarded(partition, offset) {
+                regions.ledger.acknowledge(self.side, partition, offset, value)?;
+            }
         }
         if self.batches.is_empty() && self.transactional.is_some() {
             self.stage = Stage::End { is_commit: regions.rng.u8(..3) > 0 };
