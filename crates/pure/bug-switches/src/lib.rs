@@ -99,7 +99,7 @@
 //! | `transaction-begins-in-memory` | A transaction exists only in the coordinator's memory | Redpanda #6019 |
 //! | `reads-need-no-commit` | A client reads state that can still be lost | Redpanda #11840, #16475 |
 //! | `deleted-replica-leads` | A batch that waits while its replica moves away gets a storage error | |
-//! | `canceled-move-deletes-last-copy` | A log's directory fails as its copy takes over, and canceling the move deletes that copy | |
+//! | `canceled-move-deletes-last-copy` | Canceling a move off a failed directory deletes the only copy | |
 //! | `deletion-hangs-in-stalled-dir` | Deleting a replica in a directory that is known to be stalled stops all metadata updates | |
 //! | `stalled-controller-stays-active` | An active controller that hangs in a deletion delays its own failover by 30 seconds | |
 //! | `full-disk-ends-no-transaction` | A transaction whose last record found the disk full is never completed, and its producer begins no other | |
