@@ -16,7 +16,7 @@
 //! | the node stops or dies | the next start goes on with the copy |
 //! | the target disk has so little space that producers would be slowed down | the move waits |
 //! | the target directory fails | the move ends, and the partition stays where it was |
-//! | the current directory fails | the partition is offline; the copy stays, and the next start goes on |
+//! | the current directory fails | the partition is offline; the copy stays, and the next start resumes the move |
 //! | a part of the log is damaged | the move waits for the repair, unless that part is already copied |
 //!
 //! Each worker takes the move that has waited longest and does one step of it ([`dir_move_step`]). The simulator can
