@@ -304,7 +304,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// The brokers whose logs have to be compared if no replica certainly has everything: those that stopped uncleanly,
-    /// and the last leader. Empty once a leader has shown that it is alive.
+    /// and the last leader. See [`PartitionImage::last_known_elr`] for when they are forgotten.
     fn last_known(&self, leader: BrokerId, is_nobody_eligible: bool) -> Option<Vec<BrokerId>> {
         let before = &self.partition.last_known_elr;
         let held = |broker: &BrokerId| {
@@ -324,10 +324,18 @@ impl<'a> PartitionChange<'a> {
             && self.replicas.len() >= self.min_isr + 2;
         known.retain(|&broker| self.replicas.contains(&broker) && self.emptied != Some(broker));
         let is_led_again = leader >= BrokerId(0) && self.partition.leader.is_none();
-        if is_led_again || self.is_leaders_wish || may_be_outdated {
+        if may_be_outdated {
             known.clear();
+        } else if is_led_again || self.is_leaders_wish {
+            known.retain(|broker| self.is_needed_new_replica(*broker));
         }
         (known != *before).then_some(known)
+    }
+
+    /// Whether canceling the reassignment would delete this replica while too few others have the records.
+    fn is_needed_new_replica(&self, broker: BrokerId) -> bool {
+        let is_outside_isr = self.adding.contains(&broker) && !self.isr.contains(&broker);
+        is_outside_isr && !self.can_commit() && self.election != Election::Unclean
     }
 
     /// Whether the partition has no leader after the change, and the replica that would lead next may have lost records

@@ -67,8 +67,9 @@ pub struct PartitionImage {
     /// Replicas outside the ISR that still have everything that was acknowledged (KIP-966).
     pub eligible_leader_replicas: Vec<BrokerId>,
     /// Brokers that stopped uncleanly while they were in sync or eligible, and the last leader. If no replica is
-    /// eligible any more, their logs are compared before one of them leads. Empty once a leader has shown that it is
-    /// alive.
+    /// eligible any more, their logs are compared before one of them leads. They are forgotten once a leader has shown
+    /// that it is alive. Those that a reassignment is adding stay until the partition can commit again, so that a
+    /// cancellation does not delete them.
     pub last_known_elr: Vec<BrokerId>,
     /// Replicas that have not been in the ISR since the last unclean election, which may have given up records that
     /// they knew to be committed. Replay derives this list, so only snapshots store it.

@@ -161,7 +161,16 @@ fn a_copy_that_the_minimum_needs_is_not_dropped_because_its_broker_has_crashed()
     for isr in [&[2][..], &[2, 5]] {
         assert_eq!(agree(&mut world, isr).removing_replicas, ids(&[3]));
     }
-    assert_eq!(reassign(&mut crash(5), None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    let mut world = crash(5);
+    for isr in [&[3][..], &[3, 2]] {
+        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        agree(&mut world, isr);
+    }
+    // The partition loses its leaders, and gets one back.
+    for broker in [2, 3] {
+        world.join(broker, 2);
+        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    }
 }
 
 #[test]
