@@ -1,6 +1,6 @@
 //! What a mirror copies besides records: topics, configs, ACLs and committed offsets.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
@@ -262,6 +262,23 @@ fn has_copied(cluster: &Cluster, end: i64) -> bool {
     partition_status(cluster).is_some_and(|it| it.destination_offset == Offset(end) && it.has_holes == Some(false))
 }
 
+fn segment() -> PathBuf {
+    Path::new(DIR).join(format!("t-0/{:020}.log", 0))
+}
+
+fn read_segment(cluster: &Cluster) -> Vec<u8> {
+    read_file(&cluster.members[0].disk, &segment(), 1 << 20).expect("a segment")
+}
+
+/// Flips a bit of `value`, and lets a consumer run into it. Returns the intact segment.
+fn corrupt_record(cluster: &mut Cluster, value: &str) -> Vec<u8> {
+    let intact = read_segment(cluster);
+    let position = intact.windows(value.len()).position(|it| it == value.as_bytes()).expect("the value");
+    cluster.members[0].disk.flip_bit(&segment(), position, 0);
+    (0..6).for_each(|offset| _ = cluster.ask(0, 12, &fetch_request(&[("t", &[fetch_partition(0, offset)])])));
+    intact
+}
+
 #[test]
 fn the_only_replica_is_repaired_from_the_source() {
     for corrupt in ["first", "last"] {
@@ -271,22 +288,37 @@ fn the_only_replica_is_repaired_from_the_source() {
         cluster.until("the copy", |cluster| has_copied(cluster, 6));
         cluster.source().is_reachable = false;
         cluster.pass(3000);
-        let (disk, segment) = (&cluster.members[0].disk, Path::new(DIR).join(format!("t-0/{:020}.log", 0)));
-        let intact = read_file(disk, &segment, 1 << 20).expect("a segment");
-        disk.flip_bit(
-            &segment,
-            intact.windows(corrupt.len()).position(|it| it == corrupt.as_bytes()).expect("the value"),
-            0,
-        );
-        (3..6).for_each(|offset| _ = cluster.ask(0, 12, &fetch_request(&[("t", &[fetch_partition(0, offset)])])));
+        let intact = corrupt_record(&mut cluster, corrupt);
         cluster.until("the wait", |cluster| repair::state(cluster, 0) == Some(RepairState::AwaitsMirror));
         assert_eq!(partition_status(&cluster).and_then(|status| status.has_holes), Some(true));
 
         produce_at_source(&mut cluster, "later");
         cluster.source().is_reachable = true;
         cluster.until("the repair", |cluster| has_copied(cluster, 7) && repair::state(cluster, 0).is_none());
-        assert!(read_file(&cluster.members[0].disk, &segment, 1 << 20).expect("a segment").starts_with(&intact));
+        assert!(read_segment(&cluster).starts_with(&intact));
     }
+}
+
+#[test]
+fn a_repair_does_not_wait_for_a_source_that_mirrors_this_cluster() {
+    let mut cluster = with_source(1, &[], &[]);
+    create(&mut cluster, "t");
+    for value in ["first", "second"] {
+        cluster.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&[value]))]));
+    }
+    let source = &mut cluster.source().cluster;
+    source.add_source(&[]);
+    create_mirror(source, "milena.mirror.dr.topics.include", "none");
+    source.source().is_reachable = false;
+    let joining = [("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")];
+    configure(source, 2, "t", &joining);
+
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+    configure(&mut cluster, 2, "t", &joining);
+    let fault = |cluster: &Cluster| Some(partition_status(cluster)?.fault?.kind);
+    cluster.until("the switchover", |cluster| fault(cluster) == Some(MirrorFaultKind::SourceIsMirror));
+    corrupt_record(&mut cluster, "first");
+    cluster.until("the loss", |cluster| repair::state(cluster, 0) == Some(RepairState::Lost));
 }
 
 #[test]

@@ -207,7 +207,9 @@ impl Slot {
             && (self.copier.fault().is_some() || self.term.mirror.state != TopicState::Mirroring);
         self.repair = reads.wanted(partition);
         if let Some(offset) = self.repair.take_if(|_| is_stuck) {
-            reads.complete(partition, offset, MirrorRead::Unavailable);
+            // A source that mirrors this log cannot get past the hole either, so both would wait forever.
+            let is_original = self.copier.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror);
+            reads.complete(partition, offset, if is_original { MirrorRead::Missing } else { MirrorRead::Unavailable });
         }
     }
 

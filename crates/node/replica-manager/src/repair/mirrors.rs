@@ -13,8 +13,8 @@ use crate::partition::Partition;
 pub enum MirrorRead {
     /// Unverified batches, from the one that contains the requested offset.
     Records(Vec<u8>),
-    /// The source has deleted the offset.
-    Deleted,
+    /// The source has deleted the offset, or only mirrors this log.
+    Missing,
     /// The source does not respond, or its log is not known to match this one.
     Unavailable,
 }

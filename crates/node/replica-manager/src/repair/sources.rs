@@ -199,7 +199,7 @@ impl Request {
                         Ok(bytes) => take(Response::Batches { bytes: &bytes, compaction: None }),
                         Err(_) => take(Response::Unavailable),
                     },
-                    MirrorRead::Deleted => take(Response::Lacks { until: hole.end }),
+                    MirrorRead::Missing => take(Response::Lacks { until: hole.end }),
                     MirrorRead::Unavailable => take(Response::Unavailable),
                 })
             }

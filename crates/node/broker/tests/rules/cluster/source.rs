@@ -22,7 +22,11 @@ pub(crate) struct Source {
 
 impl Cluster {
     pub(crate) fn add_source(&mut self, settings: &[(&'static str, &'static str)]) {
-        let mut cluster = Self { id: "dGhlIG90aGVyIGNsdXN0ZQ", ..Self::empty() };
+        let mut cluster = Self::empty();
+        // The source of a source keeps the default ID, and so stands in for the first cluster.
+        if cluster.id == self.id {
+            cluster.id = "dGhlIG90aGVyIGNsdXN0ZQ";
+        }
         cluster.add(1, settings, &[], true);
         cluster.start(0);
         cluster.until("the source is up", is_agreed);

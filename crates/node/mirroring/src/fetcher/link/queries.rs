@@ -177,7 +177,7 @@ impl Link {
             if let Query::Repair { offset } = query {
                 let read = match data.error_code {
                     ErrorCode::NONE => MirrorRead::Records(messages::records(data).to_vec()),
-                    ErrorCode::OFFSET_OUT_OF_RANGE => MirrorRead::Deleted,
+                    ErrorCode::OFFSET_OUT_OF_RANGE => MirrorRead::Missing,
                     _ => MirrorRead::Unavailable,
                 };
                 shared.context.replicas.repairs.mirror_reads.complete(&slot.tracked.partition, offset, read);
