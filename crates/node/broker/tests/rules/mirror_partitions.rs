@@ -23,6 +23,7 @@ use crate::{
     following::{TOPIC, are_equal, produce, replica, replicated},
     node::TestNode,
     requests::{DIR, START, only_produced, produce_request},
+    restores::{Leader as _, Step, UNVERIFIED},
     transactional_produce::{answer, began, coordinated, marker, question},
 };
 
@@ -223,6 +224,20 @@ fn followers_discard_what_a_truncation_covers_and_preserve_anything_else() {
             assert_eq!([partition.log_end(), partition.high_watermark()], [Offset(offset); 2]);
             assert_eq!(files(&cluster, at).iter().any(|name| name.starts_with("milena.truncated-")), at == 2);
         }
+    }
+}
+
+#[test]
+fn a_follower_that_missed_a_trim_forgets_the_transactions_before_a_truncation() {
+    let mut cluster = replicated(&UNVERIFIED);
+    cluster.write(&[Step::Write(1, 0, 0, "deleted"), Step::Commit(1, 1)]);
+    cluster.until("a commit", |cluster| (0..3).all(|at| replica(cluster, at).high_watermark() == Offset(2)));
+    replica(&cluster, 0).delete_records(Offset(1)).unwrap();
+    (0..3).for_each(|at| next_epoch(cluster.node(at), &replica(&cluster, at), &truncating(1, 1)));
+    cluster.until("a truncation", |cluster| (0..3).all(|at| replica(cluster, at).log_end() == Offset(1)));
+    for at in 0..3 {
+        let producers = replica(&cluster, at).producers(cluster.now);
+        assert!(producers.iter().all(|(_, producer)| producer.transaction_start.is_none()), "{at}: {producers:?}");
     }
 }
 

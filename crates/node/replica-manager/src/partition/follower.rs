@@ -335,6 +335,12 @@ impl Partition {
                 verdict => self.append_fetched(inner, &response.records[..size], response, verdict, now),
             },
             Next::BeginBehindCopies => (FetchOutcome::Moved(response.log_start), PartitionEffects::default()),
+            Next::Truncate(to) if to <= response.log_start && inner.may_truncate_committed(to) => {
+                // The mirror could not compare the records that the leader has deleted, so their producer state must
+                // go too. A follower that was down may not have seen that deletion.
+                _ = inner.log.advance_start(to);
+                self.truncate_fetched(inner, next, response.error, now)
+            }
             next => self.truncate_fetched(inner, next, response.error, now),
         }
     }
@@ -604,8 +610,7 @@ impl Partition {
             *high_watermark = match next {
                 Next::StartAt(at) | Next::CopyAgain(at) if truncated.is_ok() => at.min(end),
                 // The log may have deleted its first segments to make room.
-                Next::StartAt(_) | Next::CopyAgain(_) => (*high_watermark).max(inner.log.start()).min(end),
-                _ => (*high_watermark).min(end),
+                _ => (*high_watermark).max(inner.log.start()).min(end),
             };
         }
         match truncated {

@@ -161,6 +161,7 @@ pub enum ReadError {
         epoch: LeaderEpoch,
         /// Where it ends here.
         end_offset: Offset,
+        log_start: Offset,
     },
     /// The reader sent an epoch above all epochs in this log.
     EpochOutOfRange,
@@ -678,7 +679,7 @@ impl OpenPartition {
                 return Err(storage::ReadError::Damaged(Box::new(hole)).into());
             }
             if epoch < request.last_fetched_epoch || end_offset < request.offset {
-                return Err(ReadError::Diverging { epoch, end_offset });
+                return Err(ReadError::Diverging { epoch, end_offset, log_start: self.log.start() });
             }
         }
         // An outdated follower would set its files aside, and they may have the last copy of the hole.

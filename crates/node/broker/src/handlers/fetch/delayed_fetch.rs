@@ -448,8 +448,9 @@ impl FetchOperation {
             Err(error @ ReadError::Stalled) => {
                 PartitionResult { is_stalled: true, ..PartitionResult::failed(error.code(), false) }
             }
-            Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => PartitionResult {
+            Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset, log_start }) => PartitionResult {
                 diverging_epoch: EpochEndOffset { epoch, end_offset },
+                log_start,
                 ..PartitionResult::failed(ErrorCode::NONE, false)
             },
             Err(error @ ReadError::MissingRecords { until, .. }) => {
