@@ -165,11 +165,15 @@ impl<'a> PartitionChange<'a> {
     /// Whether a leader with the new ISR may commit records. It learns of a broker's new rack only after this change,
     /// so either rack counts.
     pub(super) fn can_commit(&self) -> bool {
+        self.can_commit_with(&self.isr)
+    }
+
+    fn can_commit_with(&self, isr: &[BrokerId]) -> bool {
         let spans_enough = |new_rack: Option<(BrokerId, Option<&'a str>)>| {
             let rack = |id| new_rack.filter(|new| new.0 == id).map_or_else(|| rack_of(self.image, id), |new| new.1);
-            ReplicaRacks::new(&self.replicas, &self.adding, rack).satisfy(self.min_racks, |id| self.isr.contains(&id))
+            ReplicaRacks::new(&self.replicas, &self.adding, rack).satisfy(self.min_racks, |id| isr.contains(&id))
         };
-        self.isr.len() >= self.min_isr && (self.min_racks <= 1 || spans_enough(None) || spans_enough(self.new_rack))
+        isr.len() >= self.min_isr && (self.min_racks <= 1 || spans_enough(None) || spans_enough(self.new_rack))
     }
 
     /// Whether the broker is passed over in elections: it is doubted, and does not lead already.
@@ -335,7 +339,9 @@ impl<'a> PartitionChange<'a> {
     /// Whether canceling the reassignment would delete this replica while too few others have the records.
     fn is_needed_new_replica(&self, broker: BrokerId) -> bool {
         let is_outside_isr = self.adding.contains(&broker) && !self.isr.contains(&broker);
-        is_outside_isr && !self.can_commit() && self.election != Election::Unclean
+        // Otherwise enough other replicas have all of its records.
+        let is_stalled = !self.can_commit_with(&self.partition.isr) && !self.can_commit();
+        is_outside_isr && is_stalled && self.election != Election::Unclean
     }
 
     /// Whether the partition has no leader after the change, and the replica that would lead next may have lost records

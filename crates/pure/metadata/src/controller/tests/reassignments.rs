@@ -174,6 +174,17 @@ fn a_copy_that_the_minimum_needs_is_not_dropped_because_its_broker_has_crashed()
 }
 
 #[test]
+fn a_crashed_new_replica_is_forgotten_if_enough_others_were_in_sync() {
+    let mut world = world(&[2, 3]);
+    world.set("t", "min.insync.replicas", "2");
+    assert_eq!(reassign(&mut world, Some(&[4, 5]), false), ErrorCode::NONE);
+    agree(&mut world, &[2, 3, 4]);
+    world.join(4, 2);
+    assert_eq!(world.partition("t", 0).last_known_elr, ids(&[4]));
+    assert_eq!(agree(&mut world, &[2]).last_known_elr, []);
+}
+
+#[test]
 fn a_lower_minimum_completes_a_reassignment_that_waited_for_it() {
     let mut world = world(&[1, 2]);
     world.set("t", "min.insync.replicas", "2");
