@@ -147,7 +147,8 @@ impl Log {
     /// Ends the open transactions that have no batches. A snapshot keeps a transaction open even after compaction has
     /// removed its batches, and then its marker.
     fn forget_compacted_transactions(&mut self) {
-        let open = self.producers.open_transactions().filter(|(start, _)| *start >= self.local_start());
+        let open = self.producers.open_transactions().map(|(start, id)| (start.max(self.start), id));
+        let open = open.filter(|(start, _)| *start >= self.local_start());
         let compacted = open.filter(|(start, id)| self.may_have_gaps() && self.has_lost_all_batches(*id, *start));
         for (_, producer_id) in compacted.collect::<Vec<_>>() {
             self.producers.forget_transaction(producer_id);

@@ -72,28 +72,31 @@ fn the_purged_offset_covers_the_records_that_made_a_commit_marker_obsolete() {
 
 #[test]
 fn an_old_snapshot_does_not_reopen_a_transaction_that_compaction_has_removed() {
-    let mut node = Node::new(&FaultDisk::new(1));
-    let mut log = node.open(config());
-    let mut model = Model::default();
-    // Too large to be merged, so that the snapshot between the two segments stays.
-    let [first, second] = [10..17, 20..27].map(|keys| keys.map(|key| (key, false)).collect::<Vec<_>>());
-    append_model(&mut log, &mut model, 2, &[(7, false)]);
-    append_model(&mut log, &mut model, 0, &first);
-    roll(&mut log);
-    let (bytes, entry) = model.marker(2, true);
-    assert!(append_all(&mut log, &mut model, &bytes, entry));
-    append_model(&mut log, &mut model, 0, &second);
-    let end = log.end();
-    append_model(&mut log, &mut model, 0, &[(7, false)]);
-    log.producers.remove_expired(Timestamp(i64::MAX), 0);
-    for round in 0..3 {
-        append_model(&mut log, &mut model, 0, &[(8, false)]);
+    for log_start in [Offset(0), Offset(1)] {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config());
+        let mut model = Model::default();
+        // Too large to be merged, so that the snapshot between the two segments stays.
+        let [first, second] = [10..17, 20..27].map(|keys| keys.map(|key| (key, false)).collect::<Vec<_>>());
+        append_model(&mut log, &mut model, 2, &[(7, false)]);
+        append_model(&mut log, &mut model, 0, &first);
         roll(&mut log);
-        clean(&mut log, Timestamp(NOW.0 + round * 2 * TOMBSTONE_MS));
+        let (bytes, entry) = model.marker(2, true);
+        assert!(append_all(&mut log, &mut model, &bytes, entry));
+        append_model(&mut log, &mut model, 0, &second);
+        let end = log.end();
+        append_model(&mut log, &mut model, 0, &[(7, false)]);
+        log.producers.remove_expired(Timestamp(i64::MAX), 0);
+        for round in 0..3 {
+            append_model(&mut log, &mut model, 0, &[(8, false)]);
+            roll(&mut log);
+            clean(&mut log, Timestamp(NOW.0 + round * 2 * TOMBSTONE_MS));
+        }
+        assert!(headers(&log).iter().all(|header| !header.has_producer_id()));
+        log.advance_start(log_start).unwrap();
+        log.truncate_to(end).unwrap();
+        assert_eq!(log.last_stable_offset(log.end()), end);
     }
-    assert!(headers(&log).iter().all(|header| !header.has_producer_id()));
-    log.truncate_to(end).unwrap();
-    assert_eq!(log.last_stable_offset(log.end()), end);
 }
 
 fn headers(log: &Log) -> Vec<protocol::records::BatchHeader> {
