@@ -300,25 +300,28 @@ fn the_only_replica_is_repaired_from_the_source() {
 }
 
 #[test]
-fn a_repair_does_not_wait_for_a_source_that_mirrors_this_cluster() {
-    let mut cluster = with_source(1, &[], &[]);
-    create(&mut cluster, "t");
-    for value in ["first", "second"] {
-        cluster.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&[value]))]));
-    }
-    let source = &mut cluster.source().cluster;
-    source.add_source(&[]);
-    create_mirror(source, "milena.mirror.dr.topics.include", "none");
-    source.source().is_reachable = false;
-    let joining = [("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")];
-    configure(source, 2, "t", &joining);
+fn a_repair_waits_for_a_source_that_mirrors_this_cluster_only_if_that_is_past_the_hole() {
+    // The source ends at offset 3.
+    for (value, expected) in [("third", RepairState::AwaitsMirror), ("fourth", RepairState::Lost)] {
+        let mut cluster = with_source(1, &[], &[]);
+        create(&mut cluster, "t");
+        for value in ["first", "second", "third", "fourth", "last"] {
+            cluster.ask(0, 9, &produce_request(-1, &[("t", 0, batch(&[value]))]));
+        }
+        let source = &mut cluster.source().cluster;
+        source.add_source(&[]);
+        create_mirror(source, "milena.mirror.dr.topics.include", "none");
+        source.source().is_reachable = false;
+        let joining = [("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")];
+        configure(source, 2, "t", &joining);
 
-    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
-    configure(&mut cluster, 2, "t", &joining);
-    let fault = |cluster: &Cluster| Some(partition_status(cluster)?.fault?.kind);
-    cluster.until("the switchover", |cluster| fault(cluster) == Some(MirrorFaultKind::SourceIsMirror));
-    corrupt_record(&mut cluster, "first");
-    cluster.until("the loss", |cluster| repair::state(cluster, 0) == Some(RepairState::Lost));
+        create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+        configure(&mut cluster, 2, "t", &joining);
+        let fault = |cluster: &Cluster| Some(partition_status(cluster)?.fault?.kind);
+        cluster.until("the switchover", |cluster| fault(cluster) == Some(MirrorFaultKind::SourceIsMirror));
+        corrupt_record(&mut cluster, value);
+        cluster.until(value, |cluster| repair::state(cluster, 0).as_ref() == Some(&expected));
+    }
 }
 
 #[test]

@@ -207,10 +207,17 @@ impl Slot {
             && (self.copier.fault().is_some() || self.term.mirror.state != TopicState::Mirroring);
         self.repair = reads.wanted(partition);
         if let Some(offset) = self.repair.take_if(|_| is_stuck) {
-            // A source that mirrors this log cannot get past the hole either, so both would wait forever.
-            let is_original = self.copier.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror);
-            reads.complete(partition, offset, if is_original { MirrorRead::Missing } else { MirrorRead::Unavailable });
+            let read = if self.source_waits_for_hole() { MirrorRead::Missing } else { MirrorRead::Unavailable };
+            reads.complete(partition, offset, read);
         }
+    }
+
+    /// Whether the source still mirrors this log, and has yet to copy a part that is missing here. If the repair waited
+    /// for that source, each would wait for the other.
+    fn source_waits_for_hole(&self) -> bool {
+        let is_beyond = |end| self.tracked.partition.damage().iter().any(|hole| hole.offsets.end > end);
+        self.copier.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
+            && self.copier.progress().source_end().is_some_and(is_beyond)
     }
 
     pub(super) fn confirm_progress(&mut self) {

@@ -13,7 +13,7 @@ use crate::partition::Partition;
 pub enum MirrorRead {
     /// Unverified batches, from the one that contains the requested offset.
     Records(Vec<u8>),
-    /// The source has deleted the offset, or only mirrors this log.
+    /// The source has deleted the offset, or is itself waiting for this log.
     Missing,
     /// The source does not respond, or its log is not known to match this one.
     Unavailable,
