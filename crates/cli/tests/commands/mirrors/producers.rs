@@ -129,3 +129,13 @@ fn an_offline_partition_does_not_keep_the_others_read_only() {
     assert!(is_writable(&west, &format!("orders --partition {}", 1 - online)));
     assert!(west.ok(&format!("consume orders --partition {online}")).starts_with("early\n"));
 }
+
+#[test]
+fn records_that_a_mirror_topic_rejects_are_known_to_be_unwritten() {
+    let (east, west) = (east(""), west(""));
+    fill(&east, "t", 1);
+    create_mirror(&west, "dr", &east, "--topics t");
+    await_records(&west, "t", "0\n");
+    let error = String::from_utf8(west.run("produce t", "local\n").stderr).unwrap();
+    assert!(error.contains("read-only") && !error.contains("not acknowledged"), "{error}");
+}

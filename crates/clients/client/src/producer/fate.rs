@@ -61,6 +61,7 @@ fn is_before_the_append(error: &ProduceError) -> bool {
         | ErrorCode::INVALID_TOPIC_EXCEPTION
         | ErrorCode::NOT_ENOUGH_REPLICAS
         | ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+        | ErrorCode::POLICY_VIOLATION
         | ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::UNSUPPORTED_COMPRESSION_TYPE => true,
         ErrorCode::KAFKA_STORAGE_ERROR => error.detail() == Some(ErrorDetail::DiskFull),
