@@ -8,11 +8,11 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use anyhow::{Error, anyhow};
+use anyhow::anyhow;
 use clap::CommandFactory as _;
 
 use crate::{
-    commands::{dev, health, server},
+    commands::{health, server},
     failure,
 };
 
@@ -35,26 +35,21 @@ pub(crate) fn is_this() -> bool {
     Path::new(MARK).exists() || cfg!(debug_assertions) && std::env::var_os("MILENA_IMAGE").is_some()
 }
 
+/// Whether the container exists to run this process, unlike one that `docker exec` has started. The parent may be an
+/// init process.
+pub(crate) fn is_container_command() -> bool {
+    is_this() && (std::process::id() == 1 || std::os::unix::process::parent_id() == 1)
+}
+
 /// Runs a command line that is not for Milena's parser. Returns `None` for all others.
 pub(crate) fn intercept(typed: &[OsString]) -> Option<ExitCode> {
     let words: Vec<_> = typed.iter().map(|word| word.to_string_lossy()).collect();
     let words: Vec<&str> = words.iter().map(|word| &**word).collect();
     match words[..] {
         [_, "entrypoint"] if server::is_configured_by_image() => Some(milena(["server", "--from-env"])),
-        [_, "entrypoint"] => Some(match server::why_not_writable(Path::new(DATA), true) {
-            Some(reason) => failure::report_lines(Err(server::Needs::of_dirs([DATA]).explain(Error::msg(reason)))),
-            None => {
-                server::name_unused_volumes(DATA);
-                milena(["dev", "--host", "0.0.0.0", "--advertised", "localhost:9092", "--data-dir", DATA])
-            }
-        }),
+        [_, "entrypoint"] => Some(default_node(&[])),
         [program, ..] if file_name(program) != "milena" && is_this() => Some(stand_in(program, &typed[1..])),
-        [_, "dev", ..] if is_this() && !words.contains(&"--help") => {
-            refusal_of_dev().map(|error| match dev::wants_json(typed) {
-                true => failure::report(Err(error), true),
-                false => failure::report_lines(Err(error)),
-            })
-        }
+        [_, _, ..] if is_container_command() && has_only_options(typed) => Some(default_node(&typed[1..])),
         [_, first, ..] if is_this() && is_a_program(first) => {
             let error = Command::new(INIT).args(&typed[1..]).exec();
             Some(failure::report_lines(Err(anyhow!("cannot run {INIT}: {error}"))))
@@ -69,12 +64,16 @@ fn is_a_program(word: &str) -> bool {
     is_program && !word.starts_with('-') && crate::Cli::command().find_subcommand(word).is_none()
 }
 
-/// Why `milena dev` must not run in this container, if it must not.
-fn refusal_of_dev() -> Option<Error> {
-    let variables = server::variables();
-    let (all, them) = (variables.join(", "), if variables.len() == 1 { "the variable" } else { "the variables" });
-    let advice = format!("Remove the container's `command:`, so that the image uses {them}, or remove {them}.");
-    (!variables.is_empty()).then(|| anyhow!("`milena dev` would ignore {all}\n  {advice}"))
+/// Whether a command line that has options names no command, and does not ask for help.
+fn has_only_options(typed: &[OsString]) -> bool {
+    let first = &crate::command_first(typed.to_vec())[1];
+    first.as_encoded_bytes().starts_with(b"-") && !["-h", "--help", "-V", "--version"].iter().any(|it| first == it)
+}
+
+/// Runs a development node with the image's defaults, of which each option replaces one.
+fn default_node(options: &[OsString]) -> ExitCode {
+    let command = ["milena", "dev", "--image-defaults"].map(OsString::from);
+    crate::run([&command, options].concat())
 }
 
 fn milena<'a>(arguments: impl IntoIterator<Item = &'a str>) -> ExitCode {
@@ -103,6 +102,15 @@ pub(crate) fn log_readiness(node_id: i32) {
         tracing::info!(
             "ready for clients, which Apache Kafka logs as 'Transitioning from RECOVERY to RUNNING', 'Kafka Server \
              started' or '[KafkaServer id={node_id}] started'"
+        );
+    }
+}
+
+/// Adding a variable to a container without any takes its console away, so the log has to say how to get one.
+pub(crate) fn log_missing_console() {
+    if is_this() {
+        tracing::info!(
+            "the console and the schema registry are disabled; to enable them, set KAFKA_MILENA_WEB_LISTENER=:8081"
         );
     }
 }

@@ -155,7 +155,7 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         Err(error) => error.exit(),
     };
     match cli.command {
-        Command::Dev(command) => commands::dev::main(&command),
+        Command::Dev(command) => commands::dev::main(command),
         Command::Server(command) => commands::server::main(&command),
         Command::Format(command) => failure::report_lines(commands::format::run(&command)),
         Command::Health(command) => failure::report_lines(commands::health::run(&command)),

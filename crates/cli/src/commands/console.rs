@@ -283,7 +283,10 @@ impl OfNode {
             single_sign_on,
             authenticates_certificates: self.config.authenticates_certificates,
             anonymous: anonymous.unwrap_or(options.anonymous),
-            anonymous_setting: "milena.web.anonymous=",
+            anonymous_setting: match super::server::is_from_variables() {
+                true => "KAFKA_MILENA_WEB_ANONYMOUS=",
+                false => "milena.web.anonymous=",
+            },
             tls: server.node().config.has_https(WEB).then(|| certificates(server, WEB)),
             proxies,
             read_rate,

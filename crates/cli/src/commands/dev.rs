@@ -36,6 +36,7 @@ use secure::Secure;
 use stop::Stop;
 
 mod dir;
+mod image;
 mod json;
 mod nodes;
 mod overrides;
@@ -45,6 +46,8 @@ mod secure;
 mod stop;
 mod topics;
 
+const DATA_DIR: &str = "milena-data";
+
 /// Start a local development node or cluster, with no setup
 ///
 /// Each node is both broker and controller. Topics are created automatically, and consumer groups have no initial
@@ -53,9 +56,9 @@ mod topics;
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Dev {
-    /// The data directory; created if it does not exist
-    #[arg(long, value_name = "DIR", default_value = "milena-data", conflicts_with = "ephemeral")]
-    data_dir: PathBuf,
+    /// The data directory; created if it does not exist [default: milena-data]
+    #[arg(long, value_name = "DIR", conflicts_with = "ephemeral")]
+    data_dir: Option<PathBuf>,
     /// Use a temporary data directory and delete it on exit; also delete any left behind by killed nodes
     #[arg(long)]
     ephemeral: bool,
@@ -80,6 +83,7 @@ pub(crate) struct Dev {
     nodes: u8,
     /// The address to listen on
     #[arg(long, value_name = "HOST", default_value = "127.0.0.1", value_parser = host)]
+    #[arg(default_value_if("image_defaults", "true", "0.0.0.0"))]
     host: String,
     /// The port to listen on; the controller uses the next one, and additional nodes use the ports after that. 0 picks
     /// free ports
@@ -112,6 +116,9 @@ pub(crate) struct Dev {
     /// Stop when standard input is closed, as a pipe is when the parent process exits
     #[arg(long)]
     until_input_ends: bool,
+    /// Use the defaults of a container without a command
+    #[arg(long, hide = true)]
+    image_defaults: bool,
     #[command(flatten)]
     output: OutputKind,
     #[command(flatten)]
@@ -168,8 +175,8 @@ fn host(text: &str) -> Result<String, &'static str> {
 }
 
 /// Runs the nodes until they are stopped, and reports why they have ended.
-pub(crate) fn main(command: &Dev) -> ExitCode {
-    match run(command) {
+pub(crate) fn main(mut command: Dev) -> ExitCode {
+    match image::apply_defaults(&mut command).and_then(|()| run(&command)) {
         Ok(code) => code,
         Err(error) if command.output.is_json() => failure::report(Err(error), true),
         Err(error) => failure::report_lines(Err(error)),
@@ -206,7 +213,8 @@ fn run(command: &Dev) -> Result<ExitCode> {
     topics::check(command)?;
     check_console_port(command)?;
     let mut stop = Stop::watch(command)?;
-    let dir = if command.ephemeral { Dir::ephemeral()? } else { Dir::kept(command.data_dir.clone()) };
+    let kept = || Dir::kept(command.data_dir.clone().unwrap_or_else(|| DATA_DIR.into()));
+    let dir = if command.ephemeral { Dir::ephemeral()? } else { kept() };
     let remote = command.remote.as_ref().map(|folder| Remote::prepare(folder, &dir.path)).transpose()?;
     if command.nodes > 1 {
         nodes::run(command, &dir, remote.as_ref(), &mut stop, began)?;
@@ -256,6 +264,7 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     let mut file = Properties::default();
     config.file.iter().for_each(|(name, value)| file.set(name, value));
     remote.iter().for_each(|remote| remote.set(&mut file));
+    keep_static_quorum(&dir.path, &mut file);
     // A wrong override must end the start before --secure marks the directory.
     let plain = overrides::apply(command, &mut file.clone())?;
     let secure = match command.secure {
@@ -297,6 +306,16 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
         announced = node.announce(stop, began, is_ready).inspect_err(|_| stop.ask());
     });
     announced.and(ended)
+}
+
+/// Lets the node start on a directory that `milena server --from-env` has used for a single node. That quorum is
+/// static, so the log does not list its voter.
+fn keep_static_quorum(dir: &Path, file: &mut Properties) {
+    if quorum::last_static_voters(&OsDisk, dir).is_some_and(|voters| voters == [1])
+        && let Some(voter) = file.get("controller.quorum.bootstrap.servers").map(|address| format!("1@{address}"))
+    {
+        file.set("controller.quorum.voters", &voter);
+    }
 }
 
 /// Formats a new directory, and leaves a formatted one as it is.

@@ -13,7 +13,7 @@ use storage::OsDisk;
 use super::{restore, server::read_config};
 use crate::failure::Usage;
 
-mod scram;
+pub(super) mod scram;
 
 /// Format a node's log directories before its first startup
 ///
@@ -92,7 +92,7 @@ pub(crate) fn run(command: &Format) -> Result<()> {
     let config = read_config(&command.config, &[])?;
     let voters = voters(command, &config)?;
     let mut records = records(command)?;
-    records.extend(scram::records(&command.add_scram)?);
+    records.extend(scram::records(command.add_scram.iter().map(String::as_str))?);
     if command.restore {
         let brokers = restored_on(command, &config)?;
         let found = restore::find(&config, Some(&command.cluster_id))?;

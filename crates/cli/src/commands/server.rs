@@ -27,7 +27,9 @@ mod scram_users;
 mod translation;
 mod volumes;
 
-pub(crate) use env::{in_variables, is_configured_by_image, name_unused_volumes, variables};
+pub(crate) use env::{
+    config_files, in_variables, is_configured_by_image, is_from_variables, name_unused_volumes, plain_configs,
+};
 pub(crate) use file::read_config;
 pub(crate) use needs::Needs;
 pub(crate) use volumes::refusal as why_not_writable;
@@ -190,8 +192,10 @@ fn serve(
         if let Some(http) = server.http() {
             tracing::info!(address = %http, "serving metrics and health checks");
         }
-        if let Some(Err(error)) = console.map(|console| console.serve(server, &registry)) {
-            tracing::error!(%error, "the console failed to start");
+        match console.map(|console| console.serve(server, &registry)) {
+            Some(Err(error)) => tracing::error!(%error, "the console failed to start"),
+            None if command.from_env && server.node().config.roles.broker => crate::image::log_missing_console(),
+            _ => {}
         }
         let node = server.node();
         tracing::info!(node = %node.broker_id, cluster = node.cluster_id, dirs, "started");

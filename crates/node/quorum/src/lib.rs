@@ -24,7 +24,7 @@ pub use format::{
 pub use metadata_log::{
     AppendFailed, LoadError, Quorum, QuorumEvent, QuorumOverview, check_levels, check_voters,
     contacts::Contact,
-    load_quorum,
+    last_static_voters, load_quorum,
     messages::RequestOrigin,
     replay_batch, stored_broker_configs,
     voters::{AddVoterError, VoterProbe},

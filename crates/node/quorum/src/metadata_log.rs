@@ -68,7 +68,7 @@ pub use load_error::LoadError;
 pub use outline::{check_levels, stored_broker_configs};
 pub use overview::QuorumOverview;
 pub(crate) use raft_client::RaftResponse;
-pub use static_voters::check_voters;
+pub use static_voters::{check_voters, last_static_voters};
 
 const LOG_TARGET: &str = "milena_broker::quorum";
 

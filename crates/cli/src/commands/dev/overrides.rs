@@ -89,6 +89,13 @@ pub(super) fn check(command: &Dev) -> Result<()> {
     Ok(())
 }
 
+/// Whether this is a config that `milena dev` follows, and leaves to the user.
+pub(super) fn is_allowed(name: &str) -> bool {
+    table::find_broker(name).is_some()
+        && OWN.iter().all(|(names, _)| !names.contains(&name))
+        && OF_SERVER.iter().all(|start| !name.starts_with(start))
+}
+
 /// Adds the overrides to the configs of a node. Returns its settings, and the notices that the overrides cause.
 pub(super) fn apply(command: &Dev, file: &mut Properties) -> Result<(ServerConfig, Vec<Notice>)> {
     if command.ephemeral {

@@ -16,8 +16,8 @@ use security::{
 use crate::failure::Usage;
 
 /// The records of these users.
-pub(super) fn records(texts: &[String]) -> Result<Vec<MetadataRecord>> {
-    texts.iter().map(|text| record(text).map_err(|reason| Usage(format!("--add-scram: {reason}")).into())).collect()
+pub(crate) fn records<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<MetadataRecord>> {
+    texts.map(|text| record(text).map_err(|reason| Usage(format!("--add-scram: {reason}")).into())).collect()
 }
 
 const FIELDS: &str =

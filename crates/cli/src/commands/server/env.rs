@@ -32,6 +32,11 @@ pub(crate) fn in_variables(text: &str) -> Option<String> {
     Some(names.as_written(&names.in_text(text)))
 }
 
+/// Whether the node in this process runs from variables.
+pub(crate) fn is_from_variables() -> bool {
+    NAMES.get().is_some()
+}
+
 /// All variables, and the names of those whose values are not UTF-8.
 fn environment() -> (Variables, Vec<String>) {
     let (mut all, mut garbled) = (Variables::new(), Vec::new());
@@ -45,13 +50,28 @@ fn environment() -> (Variables, Vec<String>) {
 }
 
 /// The names of the variables that were set for one of Apache Kafka's images.
-pub(crate) fn variables() -> Vec<String> {
+fn variables() -> Vec<String> {
     environment().0.into_iter().filter(|(name, value)| translation::counts(name, value)).map(|(name, _)| name).collect()
 }
 
 /// Whether this container has variables or a file for one of Apache Kafka's images.
 pub(crate) fn is_configured_by_image() -> bool {
-    !variables().is_empty() || !translation::config_files(&ThisMachine::new()).is_empty()
+    !variables().is_empty() || !config_files().is_empty()
+}
+
+/// The files that were mounted for one of Apache Kafka's images.
+pub(crate) fn config_files() -> Vec<String> {
+    translation::config_files(&ThisMachine::new())
+}
+
+/// Each of the [`variables`], with its config and value if it only sets one, and has no effect on access.
+pub(crate) fn plain_configs() -> Vec<(String, Option<(String, String)>)> {
+    let mut configs = translation::configs_by_variable(&environment().0, &ThisMachine::new());
+    let with_config = |variable: String| {
+        let config = configs.remove(&variable).filter(|_| !translation::guards(&variable));
+        (variable, config)
+    };
+    variables().into_iter().map(with_config).collect()
 }
 
 /// Warns if a container without variables keeps its data in `dir`, although it has a volume elsewhere.

@@ -46,6 +46,9 @@ const MOUNTED_FILES: [&str; 3] = [
 /// The variable with the directories whose data must not keep an empty one from being formatted.
 pub(super) const IGNORE_DATA_IN: &str = "MILENA_IGNORE_DATA_IN";
 
+/// The variable in which the image's launch script passes each `--add-scram` of `kafka-storage`, one per line.
+const ADD_SCRAM: &str = "MILENA_ADD_SCRAM";
+
 /// What is mounted at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mount {
@@ -95,6 +98,8 @@ pub(super) struct Formatting {
     pub(super) is_single_node: bool,
     pub(super) initial_controllers: Option<Given>,
     pub(super) scram_users: Vec<ScramUser>,
+    /// More users, in the syntax of `milena format --add-scram`.
+    pub(super) add_scram: Vec<Secret>,
     /// The variable that forbids formatting.
     pub(super) forbidden_by: Option<String>,
     /// The directories in [`IGNORE_DATA_IN`].
@@ -126,18 +131,7 @@ pub(super) struct Options<'a> {
 }
 
 pub(super) fn translate(variables: &Variables, options: Options<'_>, machine: &dyn Machine) -> Translation {
-    let is_bitnami = variables::are_for_bitnami(variables, machine);
-    let mut draft = Draft {
-        machine,
-        is_bitnami,
-        in_doubt: variables::have_both_spellings(variables).then(BTreeSet::new),
-        own: BTreeMap::new(),
-        config_dir: BITNAMI_MOUNTED.to_owned(),
-        file: Properties::default(),
-        unreadable: BTreeSet::new(),
-        out: Translation { names: Names::new(is_bitnami, variables), ..Translation::default() },
-    };
-    variables::sort(&mut draft, variables);
+    let mut draft = Draft::new(variables, machine);
     draft.read_file(options.file);
     for (name, value) in options.overrides {
         draft.set(name, value, name);
@@ -159,11 +153,19 @@ pub(super) fn translate(variables: &Variables, options: Options<'_>, machine: &d
     variables::name_doubts(&mut draft);
     let ignored = variables.get(IGNORE_DATA_IN).into_iter().flat_map(|dirs| dirs.split(',')).map(str::trim);
     draft.out.formatting.ignored = ignored.filter(|dir| !dir.is_empty()).map(str::to_owned).collect();
+    let added = variables.get(ADD_SCRAM).into_iter().flat_map(|users| users.lines());
+    draft.out.formatting.add_scram = added.map(Secret::from).collect();
     // After an error, steps may have lacked what would have needed these variables.
     if draft.out.errors.is_empty() {
         variables::name_unused(&mut draft);
     }
     draft.out
+}
+
+/// The config and value that each variable sets by itself, without the defaults of any image.
+pub(super) fn configs_by_variable(variables: &Variables, machine: &dyn Machine) -> BTreeMap<String, (String, String)> {
+    let Translation { configs, names, .. } = Draft::new(variables, machine).out;
+    configs.into_iter().map(|(key, value)| (names.of(&key), (key, value))).collect()
 }
 
 /// A translation in the making.
@@ -190,7 +192,24 @@ struct Endpoint {
     port: String,
 }
 
-impl Draft<'_> {
+impl<'a> Draft<'a> {
+    /// Starts with the configs that the variables name.
+    fn new(variables: &Variables, machine: &'a dyn Machine) -> Self {
+        let is_bitnami = variables::are_for_bitnami(variables, machine);
+        let mut draft = Self {
+            machine,
+            is_bitnami,
+            in_doubt: variables::have_both_spellings(variables).then(BTreeSet::new),
+            own: BTreeMap::new(),
+            config_dir: BITNAMI_MOUNTED.to_owned(),
+            file: Properties::default(),
+            unreadable: BTreeSet::new(),
+            out: Translation { names: Names::new(is_bitnami, variables), ..Translation::default() },
+        };
+        variables::sort(&mut draft, variables);
+        draft
+    }
+
     /// The value of a config, unless it is unset or empty.
     fn get(&self, key: &str) -> Option<&str> {
         let value = self.out.configs.get(key).map(String::as_str).or_else(|| self.file.get(key));

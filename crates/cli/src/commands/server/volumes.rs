@@ -14,7 +14,10 @@ use metadata::{
 use protocol::types::Str;
 use quorum::{Formatter, InitialVoters, VoterSet};
 use rustix::{fs::Access, io::Errno};
-use security::sasl::scram::{Keys, ROUNDS_MIN};
+use security::{
+    Secret,
+    sasl::scram::{Keys, ROUNDS_MIN},
+};
 use server::runtime;
 use storage::{LogDirError, OsDisk, log_dir::read_meta_properties};
 use tools_common::small_file;
@@ -24,6 +27,7 @@ use super::{
     machine, old_data,
     translation::{Formatting, Given, Names},
 };
+use crate::commands::format;
 
 /// The id that Apache's image gives to every node without one, so that they find together.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
@@ -128,6 +132,7 @@ impl Plan {
             let keys = Keys::new(user.hash, &salted, salt, ROUNDS_MIN);
             records.push(scram_users::record(&Str::from(user.name.clone()), user.hash, &keys));
         }
+        records.extend(format::scram::records(wanted.add_scram.iter().map(Secret::reveal))?);
         let format = Formatter { cluster_id: &self.cluster_id, voters: self.voters, records };
         quorum::format(&OsDisk, config, &format, true, &mut runtime::new_uuid, runtime::Clock::start().now().wall)?;
         tracing::info!(cluster = self.cluster_id, dirs = self.empty.join(", "), "formatted");

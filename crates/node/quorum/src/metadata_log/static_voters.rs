@@ -34,6 +34,13 @@ pub fn check_voters(disk: &dyn Disk, config: &ServerConfig) -> Result<(), LoadEr
     Configured::read(disk, &dir, config)?.error().map_or(Ok(()), Err)
 }
 
+/// The voters of the last start from this metadata log directory. `None` unless it is known to have a static quorum.
+#[must_use]
+pub fn last_static_voters(disk: &dyn Disk, metadata_log_dir: &Path) -> Option<Vec<i32>> {
+    let file = metadata_log_dir.join(format!("{CLUSTER_METADATA}-0")).join(QUORUM_STATE_FILE);
+    ElectionState::static_voters(&read(disk, &file, QUORUM_STATE_BYTES_MAX).ok()?)
+}
+
 /// How the static voters compare with those of the last start.
 pub(super) struct Configured {
     dir: PathBuf,
