@@ -7,6 +7,7 @@ mod explore;
 mod kafka;
 mod kerberos;
 mod package;
+mod podman;
 mod suite;
 mod transcript;
 mod workspace;

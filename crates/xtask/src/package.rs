@@ -86,6 +86,10 @@ impl Product {
         &self.programs[0].0
     }
 
+    fn name(&self) -> String {
+        format!("milena-{}-{}", self.version, std::env::consts::ARCH)
+    }
+
     fn programs(&self) -> Vec<Entry> {
         let entry = |(path, bytes): &(PathBuf, Vec<u8>)| {
             Entry::file(format!("usr/bin/{}", path.file_stem().unwrap_or_default().display()), 0o755, bytes.clone())
@@ -134,6 +138,15 @@ pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Pack
     assemble(binary, others, &notices::for_programs()?, out, Compression::Fast)
 }
 
+/// Packages only `milena`, and only as an image, into the directory `out`. Returns the path of the archive.
+pub(crate) fn make_image(binary: &Path, out: &Path) -> Result<PathBuf> {
+    fs::create_dir_all(out)?;
+    let product = Product::read(binary, &[], out)?;
+    let archive = out.join(format!("{}.oci.tar", product.name()));
+    fs::write(&archive, oci::image(&product, &[], Compression::Fast)?)?;
+    Ok(archive)
+}
+
 fn assemble(
     binary: &Path,
     others: &[PathBuf],
@@ -145,7 +158,7 @@ fn assemble(
     let product = Product::read(binary, others, out)?;
     let mut files = files(&product, out)?;
     files.extend_from_slice(licenses);
-    let name = format!("milena-{}-{}", product.version, std::env::consts::ARCH);
+    let name = product.name();
     let packages = Packages {
         tar: out.join(format!("{name}.tar.gz")),
         deb: out.join(format!("milena_{}_{}.deb", product.version, deb::architecture())),

@@ -124,6 +124,33 @@ pub const AZURITE: Dependency = Dependency::new("azurite", Source::Npm("azurite@
 pub const MKFS_EXT4: Dependency = Dependency::new("mkfs.ext4", Source::Program { package: "e2fsprogs" });
 pub const MKFS_XFS: Dependency = Dependency::new("mkfs.xfs", Source::Program { package: "xfsprogs" });
 pub const IP: Dependency = Dependency::new("ip", Source::Program { package: "iproute2" });
+pub const CURL: Dependency = Dependency::new("curl", Source::Program { package: "curl" });
+
+/// With what it needs to run without root.
+pub const PODMAN: Dependency = Dependency::new(
+    "podman",
+    Source::Debian(&[
+        "podman",
+        "runc",
+        "uidmap",
+        "slirp4netns",
+        "netavark",
+        "aardvark-dns",
+        "catatonit",
+        "iptables",
+        "iproute2",
+    ]),
+);
+pub const DOCKER_COMPOSE: Dependency = Dependency::new("docker-compose", Source::Conda("docker-compose=5.5.1"));
+pub const TESTCONTAINERS_JAVA: Dependency = Dependency::new(
+    "testcontainers-java",
+    Source::ClassPath("org.testcontainers:testcontainers-kafka:2.0.5 org.apache.kafka:kafka-clients:4.4.0"),
+);
+pub const TESTCONTAINERS_PYTHON: Dependency =
+    Dependency::new("testcontainers-python", Source::Pip("testcontainers==4.15.0 confluent-kafka==2.16.1"));
+pub const TESTCONTAINERS_GO: Dependency = Dependency::new("testcontainers-go", Source::Go("containers/go"));
+pub const TESTCONTAINERS_NODE: Dependency =
+    Dependency::new("testcontainers-node", Source::Npm("@testcontainers/kafka@11.14.0 kafkajs@2.2.4"));
 
 pub const ACTIONLINT: Dependency = Dependency::new("actionlint", Source::Conda("actionlint=1.7.12"));
 pub const CARGO_DENY: Dependency = Dependency::new("cargo-deny", Source::Conda("cargo-deny=0.19.0"));
@@ -146,6 +173,8 @@ pub enum Source {
     Npm(&'static str),
     /// A directory with these jars, without their dependencies.
     Maven(&'static str),
+    /// A file with the class path of these jars and their dependencies.
+    ClassPath(&'static str),
     /// The binary of a Go module in this crate.
     Go(&'static str),
     /// The program with the dependency's name, from conda-forge.
@@ -179,6 +208,7 @@ impl Dependency {
             Source::Pip(packages) => pip(name, packages),
             Source::Npm(packages) => npm(name, packages),
             Source::Maven(artifacts) => jars(name, artifacts),
+            Source::ClassPath(artifacts) => class_path(name, artifacts),
             Source::Go(module) => go(name, module),
             Source::Conda(package) => conda(name, package),
             Source::Program { package } => match find_program(name) {
@@ -256,6 +286,25 @@ fn jars(name: &str, artifacts: &str) -> Result<PathBuf> {
             .split(' ')
             .try_for_each(|artifact| maven::run(folder, "copy", &[&format!("-Dartifact={artifact}"), &output]))
     })
+}
+
+pub(crate) fn class_path(name: &str, artifacts: &str) -> Result<PathBuf> {
+    require_java()?;
+    let mut dependencies = String::new();
+    for artifact in artifacts.split(' ') {
+        let parts = ["groupId", "artifactId", "version"].into_iter().zip(artifact.split(':'));
+        let elements: Vec<_> = parts.map(|(element, text)| format!("<{element}>{text}</{element}>")).collect();
+        dependencies += &format!("<dependency>{}</dependency>\n", elements.concat());
+    }
+    let pom = format!(
+        "<project><modelVersion>4.0.0</modelVersion><groupId>milena</groupId><artifactId>{name}</artifactId>\
+         <version>1</version><packaging>pom</packaging><dependencies>\n{dependencies}</dependencies></project>\n"
+    );
+    let folder = cache::folder(name, &pom, |folder| {
+        fs::write(folder.join("pom.xml"), &pom)?;
+        maven::run(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt"])
+    })?;
+    Ok(folder.join("classpath.txt"))
 }
 
 /// Builds on every call, because the source is ours. Go leaves a binary alone that is up to date.

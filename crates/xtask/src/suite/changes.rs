@@ -22,12 +22,13 @@ const TEST_INPUTS: [(&str, &[&str]); 6] = [
 ];
 
 /// Files that no program is compiled from. Only the tests and checks that name them are affected.
-const DATA: [&str; 9] = [
+const DATA: [&str; 10] = [
     "*.md",
     ".github/",
     "deny.toml",
     "docs/",
     "packaging/",
+    "crates/testing/conformance/suites/containers/",
     "crates/testing/conformance/suites/identity/",
     "crates/testing/conformance/suites/mirror/",
     "crates/testing/conformance/suites/repair/",

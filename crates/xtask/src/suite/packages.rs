@@ -1,19 +1,9 @@
-//! The step that installs each package and lets it do its main job: a node runs from it, a record goes in and comes
-//! out. Then it runs the clusters of `packaging/compose.yaml` and `packaging/kubernetes.yaml` from the image.
-
-mod compose;
-mod defaults;
-mod engine;
-mod image;
-mod kubernetes;
-mod load;
-mod testcontainers;
-mod yaml;
+//! Installs each package, starts a node from it, and sends a record through that node.
 
 use std::{
     fs,
     io::Write,
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
@@ -22,7 +12,6 @@ use anyhow::{Context as _, Result, ensure};
 use conformance::{checks::Context, report::Skip};
 use testkit::process::succeeds;
 
-use self::{engine::Engine, image::Image};
 use crate::package::{self, Packages, output_of};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -48,9 +37,6 @@ exec chroot "$1/root" setpriv --reuid milena --regid milena --init-groups \
 /// A way to install a package and to start a node from it on a port, in an empty folder.
 type Start = fn(&Packages, &Path, u16) -> Result<Command>;
 
-/// A check that starts containers.
-type Scene = fn(&mut Engine<'_>) -> Result<()>;
-
 /// Packs the programs, and tries what came of it.
 pub(super) fn run(cx: &mut Context) -> Result<()> {
     let binary = &cx.milena.clone();
@@ -73,21 +59,6 @@ pub(super) fn run(cx: &mut Context) -> Result<()> {
         attempt(name, &folder, cx, |scratch| {
             let port = testkit::ports::reserve(2)?;
             works(&mut start(&packages, scratch, port)?, port, binary, || query(scratch, port))
-        })?;
-    }
-    let scenes: [(&str, Scene); 4] = [
-        ("the image's own command", defaults::run),
-        ("Testcontainers' start commands", testcontainers::run),
-        ("compose.yaml", compose::run),
-        ("kubernetes.yaml", kubernetes::run),
-    ];
-    for (name, scene) in scenes {
-        if !engine::is_possible() {
-            cx.record(name, Err(Skip::Unsupported("root, or permission to create namespaces".to_owned()).into()));
-            continue;
-        }
-        attempt(name, &folder, cx, |scratch| {
-            scene(&mut Engine::new(&Image::unpack(&packages.oci, scratch)?, scratch)?)
         })?;
     }
     Ok(())
@@ -199,7 +170,7 @@ fn installed(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> 
 }
 
 fn image(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
-    let root = Image::unpack(&packages.oci, scratch)?.root;
+    let root = unpack_image(&packages.oci, scratch)?;
     has_notices(&root.join("usr"))?;
     let notices = fs::read_to_string(root.join("usr/share/doc/milena/SYSTEM-NOTICES"))?;
     ensure!(!Path::new("/etc/debian_version").exists() || notices.contains("\nbash ("), "the notices lack Bash");
@@ -207,4 +178,20 @@ fn image(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     node.arg("--userspec=9092:9092").arg(root).args(["/usr/bin/milena", "dev", "--data-dir", "/var/lib/milena"]);
     node.args(["--host", "0.0.0.0", "--port", &port.to_string(), "--advertised", &format!("localhost:{port}")]);
     Ok(node)
+}
+
+/// Returns the image's root directory.
+fn unpack_image(oci: &Path, scratch: &Path) -> Result<PathBuf> {
+    let (archive, root) = (scratch.join("image"), scratch.join("root"));
+    fs::create_dir(&archive)?;
+    fs::create_dir(&root)?;
+    output_of(Command::new("tar").arg("-xf").arg(oci).current_dir(&archive))?;
+    // The blob that the first entry of `list` in a JSON file refers to.
+    let follow = |file: PathBuf, list: &str| -> Result<PathBuf> {
+        let json: serde_json::Value = serde_json::from_slice(&fs::read(file)?)?;
+        Ok(archive.join("blobs").join(json[list][0]["digest"].as_str().context("no digest")?.replace(':', "/")))
+    };
+    let layer = follow(follow(archive.join("index.json"), "manifests")?, "layers")?;
+    output_of(Command::new("tar").arg("-xpzf").arg(layer).current_dir(&root))?;
+    Ok(root)
 }

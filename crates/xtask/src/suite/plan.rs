@@ -116,8 +116,8 @@ impl Plan {
             }
             // A new mount namespace copies the mounts of these checks, which then cannot unmount their disks.
             let mounts = ["power-cut", "failing-disk"].contains(&check.name);
-            let conflict = jobs.iter().find(|job| mounts && job.name == "full-disks");
-            let after = check.uses.iter().map(install).chain(conflict.map(|job| job.name.clone())).collect();
+            let conflicts = jobs.iter().filter(|job| mounts && ["containers", "full-disks"].contains(&&*job.name));
+            let after = check.uses.iter().map(install).chain(conflicts.map(|job| job.name.clone())).collect();
             jobs.push(Job {
                 name: check.name.to_owned(),
                 load: check.load,

@@ -7,7 +7,7 @@ use conformance::clusters::Scenario;
 use conformance::dependencies::*;
 
 use super::scheduler::Load::{self, Background, Build, Last, Slots};
-use super::{builds, changes::Changes, lints, packages, rust, scripts};
+use super::{builds, changes::Changes, containers, lints, packages, rust, scripts};
 
 const MILENA: &str = "build";
 const TESTS: &str = "build-tests";
@@ -50,8 +50,11 @@ pub(super) const CHECKS: &[Check] = &[
         .reads(&[SQL_SUITE, "docs/concepts/streaming-architectures.md"]),
     check("console", Slots(2), checks::console::run).needs(&[MILENA]).uses(&[PLAYWRIGHT, CHROMIUM]),
     check("server", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST]),
-    check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).uses(&[IP])
-        .reads(&["docs/", "packaging/"]),
+    check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).reads(&["docs/", "packaging/"]),
+    check("containers", Slots(1), containers::run).needs(&[MILENA])
+        .uses(&[PODMAN, DOCKER_COMPOSE, CURL, OPENSSL, TESTCONTAINERS_JAVA, TESTCONTAINERS_PYTHON, TESTCONTAINERS_GO,
+            TESTCONTAINERS_NODE])
+        .reads(&["crates/testing/conformance/suites/containers/", "docs/guides/docker.md", "packaging/"]),
     check("engines", Slots(1), checks::engines::run).needs(&[MILENA, LAKE])
         .uses(&[TABLES_PYTHON, SPARK_ICEBERG, MOTO, AZURITE, KAFKA_CONNECT, DEBEZIUM, POSTGRESQL]).reads(&[SQL_SUITE]),
     check("postgres-clients", Slots(1), checks::postgres_clients::run).needs(&[MILENA, LAKE])

@@ -13,16 +13,14 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use testkit::{
-    cache,
     kafka::VERSION,
-    maven,
     process::{self, Background},
 };
 
 use super::{CaseResult, Context};
 use crate::{
     clients,
-    dependencies::{JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS},
+    dependencies::{JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS, class_path},
 };
 
 const PAGE: &str = include_str!("../../../../../docs/guides/application-tests.md");
@@ -117,22 +115,8 @@ fn java(project: &Project) -> Result<()> {
 
 /// The class path of [`JARS`].
 pub(crate) fn jars() -> Result<String> {
-    let dependencies = JARS.map(|(group, artifact, version)| {
-        format!(
-            "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId>\
-             <version>{version}</version></dependency>\n"
-        )
-    });
-    let pom = format!(
-        "<project><modelVersion>4.0.0</modelVersion><groupId>milena</groupId><artifactId>orders</artifactId>\
-         <version>1</version><packaging>pom</packaging><dependencies>\n{}</dependencies></project>\n",
-        dependencies.concat()
-    );
-    let folder = cache::folder("application-tests-java", &pom, |folder| {
-        fs::write(folder.join("pom.xml"), &pom)?;
-        maven::run(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt"])
-    })?;
-    Ok(fs::read_to_string(folder.join("classpath.txt"))?.trim().to_owned())
+    let artifacts = JARS.map(|(group, artifact, version)| format!("{group}:{artifact}:{version}"));
+    Ok(fs::read_to_string(class_path("application-tests-java", &artifacts.join(" "))?)?.trim().to_owned())
 }
 
 fn python(project: &Project) -> Result<()> {

@@ -1,0 +1,105 @@
+//! How options, variables and an explicit command change the image's single node.
+
+use anyhow::{Context as _, Result, ensure};
+
+use super::Host;
+use crate::podman::{Container, IMAGE};
+
+/// Starts a node on the same volume each time. `command` follows the image's name.
+fn start<'a>(host: &'a Host, options: &str, command: &str) -> Result<Container<'a>> {
+    let ports = "-p 127.0.0.1:9092:9092 -p 127.0.0.1:8081:8081";
+    let node = host.podman.run(&format!("{ports} -v data:/var/lib/milena {options} {IMAGE} {command}"))?;
+    node.wait_until_healthy()?;
+    Ok(node)
+}
+
+/// The word in `text` that follows `prefix`.
+fn word_after<'a>(text: &'a str, prefix: &str) -> Result<&'a str> {
+    let (_, rest) = text.split_once(prefix).with_context(|| format!("no `{prefix}` in:\n{text}"))?;
+    rest.split_whitespace().next().context("nothing follows")
+}
+
+fn topics(node: &Container<'_>) -> Result<String> {
+    node.exec(&["kafka-topics.sh", "--bootstrap-server", "localhost:9092", "--list"])
+}
+
+pub(super) fn options(host: &Host) -> Result<()> {
+    let node = start(host, "", "")?;
+    host.produce()?;
+    let (status, page) = host.console_search()?;
+    ensure!(status == 403, "the default console responded with {status}");
+    node.stop()?;
+
+    let hint = format!("--anonymous {}", word_after(&page, "--anonymous ")?);
+    let node = start(host, "", &format!("{hint} --topic users:3"))?;
+    host.check_console_shows_records()?;
+    node.wait_for("the topic exists", || host.milena("topic describe users", ""))?;
+    node.stop()?;
+
+    let node = start(host, "-p 127.0.0.1:9192:9192", "--port 9192")?;
+    let consumed = host.podman.shell(&format!("{:?} consume orders -b 127.0.0.1:9192", host.milena))?;
+    ensure!(consumed == "espresso\n", "another port gives {consumed:?}");
+    node.stop().map(drop)
+}
+
+pub(super) fn variables(host: &Host) -> Result<()> {
+    let variable = "-e KAFKA_NUM_PARTITIONS=3";
+    let node = start(host, variable, "")?;
+    host.produce()?;
+    ensure!(host.podman.get("http://localhost:8081/").is_err(), "a variable alone has opened the console");
+    let log = node.stop()?;
+
+    let with_console = format!("{variable} -e {}", word_after(&log, "to enable them, set ")?);
+    let node = start(host, &with_console, "")?;
+    let (status, page) = host.console_search()?;
+    ensure!(status == 403, "the console responded with {status}");
+    node.stop()?;
+
+    let anonymous = "KAFKA_MILENA_WEB_ANONYMOUS=";
+    let node = start(host, &format!("{with_console} -e {anonymous}{}", word_after(&page, anonymous)?), "")?;
+    host.check_console_shows_records()?;
+    node.stop()?;
+
+    // An option makes this a development node, on the volume that the variables have formatted.
+    let node = start(host, variable, "--anonymous pages,records")?;
+    host.check_console_shows_records()?;
+    host.milena("produce new --partition 2", "exists only with the variable\n")?;
+    node.stop()?;
+
+    let secured = format!("docker run -e KAFKA_SASL_ENABLED_MECHANISMS=PLAIN {IMAGE} --anonymous pages");
+    let error = host.podman.shell(&format!("! timeout 300 {secured} 2>&1"))?;
+    ensure!(error.contains("would ignore KAFKA_SASL_ENABLED_MECHANISMS"), "{error}");
+    Ok(())
+}
+
+pub(super) fn explicit_dev(host: &Host) -> Result<()> {
+    let node = start(host, "", "")?;
+    host.produce()?;
+    node.stop()?;
+
+    let node = start(host, "", "dev")?;
+    ensure!(topics(&node)? == "orders\n", "`dev` does not use the volume's cluster");
+    ensure!(host.podman.get("http://localhost:8081/").is_err(), "`dev` is reachable from outside");
+    let log = node.stop()?;
+    ensure!(log.contains("warning: only this container can reach"), "{log}");
+
+    // What an explicit `dev` of an earlier image has left.
+    start(host, "", "dev --data-dir milena-data --topic older")?.stop()?;
+    let node = start(host, "", "dev")?;
+    ensure!(!topics(&node)?.contains("orders"), "`dev` has abandoned ./milena-data");
+    node.stop().map(drop)
+}
+
+pub(super) fn other_commands(host: &Host) -> Result<()> {
+    let _node = start(host, "", "--topic orders")?;
+    for (command, expected) in [
+        ("--version", "milena "),
+        ("--help", "Usage: milena"),
+        ("-b localhost:9092 --timeout 2m consume orders --output json", "espresso"),
+    ] {
+        host.produce()?;
+        let output = host.podman.shell(&format!("docker run --network host {IMAGE} {command}"))?;
+        ensure!(output.contains(expected), "{command}: {output}");
+    }
+    Ok(())
+}
