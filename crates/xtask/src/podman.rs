@@ -96,9 +96,10 @@ impl Podman {
         self.shell_in(Path::new("/mnt"), script)
     }
 
-    /// The status and body of the response to a GET.
+    /// The status and body of the response to a GET that prefers JSON.
     pub(crate) fn get(&self, url: &str) -> Result<(u16, String)> {
-        let response = output(self.command("curl").args(["--silent", "--write-out", "\n%{http_code}", url]))?;
+        let options = ["--silent", "--header", "Accept: application/json", "--write-out", "\n%{http_code}"];
+        let response = output(self.command("curl").args(options).arg(url))?;
         let (body, status) = response.rsplit_once('\n').context("curl printed no status")?;
         Ok((status.parse()?, body.to_owned()))
     }

@@ -88,7 +88,7 @@ impl Host {
 
     fn check_console_shows_records(&self) -> Result<()> {
         let (status, page) = self.console_search()?;
-        ensure!(status == 200 && page.contains("1 record"), "the console responded with {status}:\n{page}");
+        ensure!(status == 200 && page.contains("espresso"), "the console responded with {status}:\n{page}");
         Ok(())
     }
 

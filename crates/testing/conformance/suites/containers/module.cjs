@@ -20,6 +20,8 @@ async function main() {
       log += line;
     }),
   );
+  // Podman 4.3 lists each of the image's ports as published, and the module waits for them all.
+  container.withExposedPorts(8081, 9092).withEnvironment({ KAFKA_MILENA_WEB_LISTENER: ':8081' });
   let [port, security] = [9093, {}];
   if (variant === 'scram') {
     const user = { name: 'app', password: 'app-secret' };

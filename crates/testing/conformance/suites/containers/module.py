@@ -3,7 +3,7 @@
 import sys
 
 from confluent_kafka import Consumer, Producer
-from testcontainers.kafka import KafkaContainer
+from testcontainers.community.kafka import KafkaContainer
 
 TIMEOUT = 300
 
