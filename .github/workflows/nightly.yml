@@ -44,6 +44,23 @@ jobs:
           name: test-logs-dist
           path: target/test-logs
 
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        task: [arm]
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: cargo xtask ${{ matrix.task }}
+
   explore:
     runs-on: ubuntu-24.04
     container:

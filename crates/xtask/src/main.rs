@@ -3,6 +3,7 @@
 //! This crate depends on no product crate, so it works even while they do not compile. Everything that deals with
 //! third-party software is in `conformance` and `testkit`.
 
+mod arm;
 mod explore;
 mod kafka;
 mod kerberos;
@@ -38,6 +39,8 @@ enum Chore {
     Explore(explore::Options),
     /// Package the release build as a tar archive, a Debian package and a container image
     Package(package::Options),
+    /// Cross-build milena for 64-bit ARM, and test it under QEMU
+    Arm(arm::Options),
     /// Fetch, start and stop Apache Kafka, and run its programs
     #[command(subcommand)]
     Kafka(kafka::Action),
@@ -52,6 +55,7 @@ fn main() -> Result<ExitCode> {
         Chore::Test(options) => suite::run(options),
         Chore::Explore(options) => explore::run(&options),
         Chore::Package(options) => package::run(&options).map(|()| ExitCode::SUCCESS),
+        Chore::Arm(options) => arm::run(&options).map(|()| ExitCode::SUCCESS),
         Chore::Kafka(action) => action.run().map(ExitCode::from),
         Chore::Clusters(options) => clusters(options).map(exit_code),
         Chore::KafkaTests(options) => options.run(build_for_kafka_tests).map(exit_code),

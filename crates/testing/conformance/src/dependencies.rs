@@ -146,11 +146,17 @@ pub const TESTCONTAINERS_JAVA: Dependency = Dependency::new(
     "testcontainers-java",
     Source::ClassPath("org.testcontainers:testcontainers-kafka:2.0.5 org.apache.kafka:kafka-clients:4.4.0"),
 );
-pub const TESTCONTAINERS_PYTHON: Dependency =
-    Dependency::new("testcontainers-python", Source::Pip("testcontainers==4.15.0 confluent-kafka==2.16.1"));
+/// Its Kafka module imports `packaging` without depending on it.
+pub const TESTCONTAINERS_PYTHON: Dependency = Dependency::new(
+    "testcontainers-python",
+    Source::Pip("testcontainers==4.15.0 packaging==25.0 confluent-kafka==2.16.1"),
+);
 pub const TESTCONTAINERS_GO: Dependency = Dependency::new("testcontainers-go", Source::Go("containers/go"));
 pub const TESTCONTAINERS_NODE: Dependency =
     Dependency::new("testcontainers-node", Source::Npm("@testcontainers/kafka@11.14.0 kafkajs@2.2.4"));
+
+pub const ARM_TOOLS: Dependency =
+    Dependency::new("arm-tools", Source::Debian(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"]));
 
 pub const ACTIONLINT: Dependency = Dependency::new("actionlint", Source::Conda("actionlint=1.7.12"));
 pub const CARGO_DENY: Dependency = Dependency::new("cargo-deny", Source::Conda("cargo-deny=0.19.0"));
