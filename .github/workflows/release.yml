@@ -53,7 +53,7 @@ jobs:
       - run: cargo xtask package
       - uses: actions/upload-artifact@v6
         with:
-          name: packages
+          name: packages-x86_64
           path: target/package
           if-no-files-found: error
       - run: cargo xtask test --dist
@@ -70,6 +70,50 @@ jobs:
         with:
           name: test-logs
           path: target/test-logs
+
+  # The image copies Bash and libraries from the build machine, so it cannot be cross-built.
+  package-arm:
+    runs-on: ubuntu-24.04-arm
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: apt-get upgrade --yes
+      - run: cargo xtask package
+      - uses: actions/upload-artifact@v6
+        with:
+          name: packages-aarch64
+          path: target/package
+          if-no-files-found: error
+      - run: cargo xtask test --dist --only packages,containers,kill-9,faults
+
+  image:
+    needs: [package, package-arm]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: packages-*
+      - name: Combine the images of both architectures
+        run: |
+          podman manifest create milena-all
+          for archive in packages-*/*.oci.tar; do
+            podman manifest add milena-all "oci-archive:$archive"
+          done
+          podman manifest push --all milena-all "oci-archive:milena-${GITHUB_REF_NAME#v}.oci.tar"
+          sha256sum milena-*.oci.tar > SHA256SUMS
+      - uses: actions/upload-artifact@v6
+        with:
+          name: packages-image
+          path: |
+            milena-*.oci.tar
+            SHA256SUMS
 
   long-tests:
     needs: package
@@ -89,14 +133,14 @@ jobs:
       - uses: ./.github/actions/setup
       - uses: actions/download-artifact@v7
         with:
-          name: packages
+          name: packages-x86_64
           path: target/package
       - run: tar --extract --file target/package/milena-*.tar.gz --strip-components 1 --directory /opt
       - run: cargo xtask ${{ matrix.task }} --milena /opt/bin/milena
 
   # The only job with write access. It runs no code from the repository or its dependencies.
   draft:
-    needs: [advisories, package, long-tests]
+    needs: [advisories, image, long-tests]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -104,8 +148,8 @@ jobs:
     steps:
       - uses: actions/download-artifact@v7
         with:
-          name: packages
-      - run: sha256sum --check SHA256SUMS
+          pattern: packages-*
+      - run: mv packages-*/milena* . && cat packages-*/SHA256SUMS > SHA256SUMS && sha256sum --check SHA256SUMS
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -6,9 +6,9 @@
 //! the binary, which runs their common commands, or explains what to use instead.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 
@@ -88,8 +88,9 @@ pub(super) fn image(product: &Product, licenses: &[Entry], compression: Compress
     let layer = tar::archive(&root(product, licenses)?, product.seconds);
     let packed = gzip(&layer, compression)?;
     let config = format!(
-        r#"{{"architecture":"{}","os":"linux","config":{{"User":"{USER}:{USER}","ExposedPorts":{{"8081/tcp":{{}},"9092/tcp":{{}}}},"Volumes":{{"/{DATA}":{{}}}},"WorkingDir":"/{DATA}","Env":["PATH=/usr/bin"],"Entrypoint":["/usr/bin/milena"],"Cmd":["entrypoint"],"Healthcheck":{HEALTHCHECK},"StopSignal":"SIGTERM"}},"rootfs":{{"type":"layers","diff_ids":["sha256:{}"]}}}}"#,
+        r#"{{"architecture":"{}","os":"linux","config":{{"User":"{USER}:{USER}","ExposedPorts":{{"8081/tcp":{{}},"9092/tcp":{{}}}},"Volumes":{{"/{DATA}":{{}}}},"WorkingDir":"/{DATA}","Env":["PATH=/usr/bin"],"Entrypoint":["/usr/bin/milena"],"Cmd":["entrypoint"],"Healthcheck":{HEALTHCHECK},"StopSignal":"SIGTERM","Labels":{}}},"rootfs":{{"type":"layers","diff_ids":["sha256:{}"]}}}}"#,
         architecture(),
+        labels(product),
         sha256(&layer)?
     );
     let mut blobs = Vec::new();
@@ -111,6 +112,18 @@ pub(super) fn image(product: &Product, licenses: &[Entry], compression: Compress
     blobs.push(Entry::file("index.json", 0o644, index));
     blobs.push(Entry::file("oci-layout", 0o644, r#"{"imageLayoutVersion":"1.0.0"}"#));
     Ok(tar::archive(&blobs, product.seconds))
+}
+
+/// A registry links the image to its repository by the source label, which only a workflow knows.
+fn labels(product: &Product) -> serde_json::Value {
+    let mut labels = serde_json::json!({
+        "org.opencontainers.image.title": "Milena",
+        "org.opencontainers.image.version": product.version,
+    });
+    if let (Ok(server), Ok(repository)) = (env::var("GITHUB_SERVER_URL"), env::var("GITHUB_REPOSITORY")) {
+        labels["org.opencontainers.image.source"] = format!("{server}/{repository}").into();
+    }
+    labels
 }
 
 /// The certificates of this machine, for connections to object stores.
