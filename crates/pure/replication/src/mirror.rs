@@ -410,6 +410,12 @@ impl Copier {
         self.fault.as_ref()
     }
 
+    /// Whether the source still mirrors this log, so that nothing can be copied yet.
+    #[must_use]
+    pub fn is_source_a_mirror(&self) -> bool {
+        self.fault.as_ref().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
+    }
+
     #[must_use]
     pub fn progress(&self) -> &Progress {
         &self.progress
@@ -451,6 +457,8 @@ impl Copier {
                 self.failures = 0;
                 self.fault.take_if(|fault| !is_in_records(fault));
             }
+            // This wait can last for hours, in which the source's ordinary leader changes must not add up to a fault.
+            (Query::End, Phase::Idle) if self.is_source_a_mirror() => self.failures = 0,
             _ => {}
         }
     }

@@ -216,8 +216,7 @@ impl Slot {
     /// for that source, each would wait for the other.
     fn source_waits_for_hole(&self) -> bool {
         let is_beyond = |end| self.tracked.partition.damage().iter().any(|hole| hole.offsets.end > end);
-        self.copier.fault().is_some_and(|fault| fault.kind == MirrorFaultKind::SourceIsMirror)
-            && self.copier.progress().source_end().is_some_and(is_beyond)
+        self.copier.is_source_a_mirror() && self.copier.progress().source_end().is_some_and(is_beyond)
     }
 
     pub(super) fn confirm_progress(&mut self) {

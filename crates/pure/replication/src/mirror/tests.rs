@@ -312,6 +312,17 @@ pub(crate) fn a_retried_batch_at_the_same_offset_does_not_hide_divergence() {
 }
 
 #[test]
+fn isolated_failures_during_a_switchover_are_not_reported() {
+    let World { mut copier, ours, now, .. } = World::new(Mode::Align, Log::of(&[2]), Log::of(&[2]));
+    copier.postpone(Some(fault(MirrorFaultKind::SourceIsMirror, "")), now);
+    for _ in 0..10 {
+        copier.fail(fault(MirrorFaultKind::Unreachable, "a new leader"), now);
+        assert_eq!(copier.fault().map(|fault| fault.kind), Some(MirrorFaultKind::SourceIsMirror));
+        copier.listed(Query::End, Offset(2), &ours, now);
+    }
+}
+
+#[test]
 fn a_high_watermark_behind_the_local_end_is_not_divergence() {
     let mut world = World::new(Mode::Copy, Log::of(&[2, 2]), Log::of(&[2, 2, 2]));
     world.source_high_watermark = Some(Offset(2));
