@@ -104,6 +104,7 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
         }
         LogRemedy::RestoreMirror => {
             say!["fix what `milena mirror describe` reports; if the source is lost, stop the mirror with --force"]
+                .then("if a switchover cannot complete, stop the other cluster's mirror with --force instead")
         }
         LogRemedy::RestoreRemoteStorage => {
             say!["restore access to remote storage, which may have the records. The server log has the error"]

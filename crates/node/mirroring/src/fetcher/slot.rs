@@ -207,15 +207,16 @@ impl Slot {
             && (self.copier.fault().is_some() || self.term.mirror.state != TopicState::Mirroring);
         self.repair = reads.wanted(partition);
         if let Some(offset) = self.repair.take_if(|_| is_stuck) {
-            let read = if self.source_waits_for_hole() { MirrorRead::Missing } else { MirrorRead::Unavailable };
+            let read = if self.source_waits_for_hole(offset) { MirrorRead::Missing } else { MirrorRead::Unavailable };
             reads.complete(partition, offset, read);
         }
     }
 
-    /// Whether the source still mirrors this log, and has yet to copy a part that is missing here. If the repair waited
-    /// for that source, each would wait for the other.
-    fn source_waits_for_hole(&self) -> bool {
-        let is_beyond = |end| self.tracked.partition.damage().iter().any(|hole| hole.offsets.end > end);
+    /// Whether the source still mirrors this log, and has yet to copy the hole at `offset`. If the repair waited for
+    /// that source, each would wait for the other.
+    fn source_waits_for_hole(&self, offset: Offset) -> bool {
+        let hole = || self.tracked.partition.damage().into_iter().find(|hole| hole.offsets.contains(&offset));
+        let is_beyond = |source_end| hole().is_some_and(|hole| hole.offsets.end > source_end);
         self.copier.is_source_a_mirror() && self.copier.progress().source_end().is_some_and(is_beyond)
     }
 
