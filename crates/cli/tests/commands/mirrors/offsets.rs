@@ -265,3 +265,17 @@ fn copies_follow_a_deletion_but_yield_to_commits_and_members_here() {
     commit(&east, "reset", "a", 19);
     await_offset(&west, "reset", "a", 19);
 }
+
+#[test]
+fn a_group_that_becomes_hidden_keeps_its_copied_offsets() {
+    let (east, west) = (east(&format!("{AUTHORIZER}{ALLOW_ALL}")), west(""));
+    fill(&east, "orders", 3);
+    commit(&east, "billing", "orders", 2);
+    create_mirror(&west, "dr", &east, "--topics orders");
+    await_offset(&west, "billing", "orders", 2);
+    for acl in ["all cluster", "describe group '*' --deny", "describe cluster --deny"] {
+        east.ok(&format!("acl add User:ANONYMOUS {acl}"));
+    }
+    await_omission(&west, "dr", "authorization", ".*");
+    assert_eq!(committed(&west, "billing", "orders"), 2);
+}

@@ -32,7 +32,8 @@ fn unmatched_patterns_and_skipped_offsets_are_listed_but_block_nothing() {
     fill(&east, "orders", 1);
     fill(&east, "__heartbeat.shop", 1);
     fill(&east, "__private", 1);
-    create_mirror(&west, "dr", &east, "--topics 'ordres,_schemas,__heartbeat.shop,.*'");
+    let created = create_mirror(&west, "dr", &east, "--topics 'ordres,_schemas,__heartbeat.shop,.*'");
+    assert!(created.split_once("Not copied").is_some_and(|(_, list)| list.contains("ordres")), "{created}");
     await_omission(&west, "dr", "unmatched", "ordres");
     assert!(await_omission(&west, "dr", "unmatched", "_schemas").contains("milena schema export"));
     await_omission(&west, "dr", "differs", "__private");

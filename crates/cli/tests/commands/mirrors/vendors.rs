@@ -170,7 +170,7 @@ fn warpstreams_changing_batches_are_neither_a_divergence_nor_copied_twice() {
 }
 
 #[test]
-fn the_fetch_version_of_event_hubs_works_and_an_older_one_is_rejected() {
+fn fetch_versions_from_5_on_work_and_older_ones_are_rejected() {
     let version = Arc::new(AtomicUsize::new(4));
     let offered = Arc::clone(&version);
     let (east, proxy) = behind_proxy("", move |exchange| {
@@ -182,7 +182,7 @@ fn the_fetch_version_of_event_hubs_works_and_an_older_one_is_rejected() {
     let (west, create) = (west(""), format!("mirror create dr --source {proxy} --topics orders"));
     fill(&east, "orders", 3);
     assert!(rejection(&west, &create).contains("supports Fetch only up to version 4"));
-    version.store(6, Ordering::Relaxed);
+    version.store(5, Ordering::Relaxed);
     west.ok(&create);
     await_records(&west, "orders", &numbers(0..3));
     west.ok("mirror stop dr --yes");
