@@ -44,6 +44,7 @@ use crate::{
     LogConfig,
     disk::{DiskError, FileRange},
     epochs::{EpochCheck, EpochTrust, LeaderEpochs},
+    log_dir::dir_names::NameClaim,
     producer_state::{ProducerStates, RejectedFirstBatches, Verifications},
     segment::Segment,
     segment_list::SegmentList,
@@ -119,6 +120,8 @@ pub struct Log {
     topic_id: Uuid,
     /// The directory of the partition, which may not exist yet.
     dir: PathBuf,
+    /// Keeps other partitions out of `dir` on a case-insensitive file system.
+    name_claim: Option<NameClaim>,
     config: LogConfig,
     /// By base offset; the last one is active. Empty until the first append.
     segments: Vec<Segment>,

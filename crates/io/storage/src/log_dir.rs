@@ -46,6 +46,7 @@ use crate::{
 };
 
 mod closing;
+pub(crate) mod dir_names;
 mod error;
 mod incarnation;
 mod lost_end;
@@ -56,6 +57,7 @@ mod raw_tail;
 #[cfg(test)]
 mod tests;
 
+pub use dir_names::{NameConflict, NewPartitionDirs};
 pub use error::LogDirError;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use moves::{Assigned, SettledMoves, UnfinishedMove, settle_moves};
@@ -266,6 +268,7 @@ impl LogDir {
         };
         dir.load_checkpoints()?;
         dir.list_partitions()?;
+        dir.shared.load_dir_names()?;
         dir.read_clean_shutdown()?;
         Ok(dir)
     }
@@ -527,6 +530,7 @@ impl LogDir {
         let (disk, root) = (&*self.shared.disk, &self.shared.root);
         let to = root.join(stray_dir_name(partition, unique));
         let _waiting = wait_in_shortage();
+        let _claim = self.shared.keep_name(partition);
         self.shared.record(Change::Removed(partition))?;
         self.shared.with_reserve(|| disk.rename(&root.join(partition.to_string()), &to))?;
         disk.sync_dir(root)?;
@@ -572,6 +576,7 @@ impl LogDir {
         }
         let (from, dir) = (partition.to_string(), deleted_dir_name(partition, unique));
         let [from, dir] = [from, dir].map(|name| self.shared.root.join(name));
+        let _claim = self.shared.keep_name(partition);
         self.shared.record(Change::Removed(partition))?;
         DeletedDir::of(&self.shared, &from, dir)
     }

@@ -26,7 +26,7 @@ use crate::{
     index::{PageStore, PagedIndex},
     journal::Journal,
     log::{AppendError, Damage},
-    log_dir::{is_metadata, probe::Progress},
+    log_dir::{dir_names::DirNames, is_metadata, probe::Progress},
     manifest::{Change, Manifest},
     names::{DirName, FileName, Kind, parse_dir_name, parse_file_name},
     scan::chain::Hole,
@@ -62,6 +62,8 @@ pub(crate) struct Shared {
     /// Aborted transactions of sealed segments.
     pub(crate) aborted: Cache<Arc<[AbortedTxn]>>,
     pub(crate) load_buffers: Arc<LoadBuffers>,
+    /// Only set if the file system is case-insensitive.
+    pub(crate) dir_names: OnceLock<DirNames>,
     pub(crate) books: Mutex<Books>,
     /// Held while a checkpoint is written. Taken before `books`.
     saving: Mutex<()>,
@@ -189,6 +191,7 @@ impl Shared {
             indexes: Cache::new(limits.index_bytes / 2, |index| SLOT_BYTES + index.memory_bytes()),
             index_pages,
             aborted: Cache::new(limits.index_bytes / 6, |list| SLOT_BYTES + size_of_val(&**list)),
+            dir_names: OnceLock::new(),
             books: Mutex::default(),
             load_buffers: Arc::default(),
             saving: Mutex::default(),

@@ -78,6 +78,8 @@ struct State {
     full: Option<(u64, u64)>,
     /// Whether renaming a file is one of them.
     renames_need_space: bool,
+    /// See [`FaultDisk::ignore_case`].
+    ignores_case: bool,
     /// The number of changes so far.
     changes: u64,
     /// The number of bytes read from files so far.
@@ -111,6 +113,7 @@ impl FaultDisk {
             capacity: u64::MAX,
             full: None,
             renames_need_space: true,
+            ignores_case: false,
             changes: 0,
             bytes_read: 0,
             losses: 0,
@@ -225,6 +228,11 @@ impl FaultDisk {
     /// Lets renames succeed on a [full](Self::fill_after) disk, as they do unless their directory has to grow.
     pub fn spare_renames(&self) {
         self.0.lock().renames_need_space = false;
+    }
+
+    /// Makes file names case-insensitive but case-preserving, as on macOS.
+    pub fn ignore_case(&self) {
+        self.0.lock().ignores_case = true;
     }
 
     /// Like [`before_open`](Self::before_open), for the next rename. The rename is held until `act` returns.
@@ -362,7 +370,7 @@ impl State {
             match component {
                 Component::RootDir | Component::CurDir => {}
                 Component::Normal(name) => match self.inodes.get(&inode)? {
-                    Inode::Dir(dir) => inode = *dir.names().get(name.to_str()?)?,
+                    Inode::Dir(dir) => inode = *dir.names().get(dir.stored_name(name.to_str()?, self.ignores_case))?,
                     Inode::File(_) => return None,
                 },
                 Component::ParentDir | Component::Prefix(_) => return None,
@@ -381,8 +389,10 @@ impl State {
 
     fn parent(&mut self, operation: &'static str, path: &Path) -> Result<(&mut Dir, Arc<str>)> {
         let missing = || DiskError::new(operation, path, io::ErrorKind::NotFound);
-        let name = path.file_name().and_then(|name| name.to_str()).ok_or_else(missing)?.into();
+        let name = path.file_name().and_then(|name| name.to_str()).ok_or_else(missing)?;
+        let ignores_case = self.ignores_case;
         let dir = self.dir(path.parent().ok_or_else(missing)?).ok_or_else(missing)?;
+        let name = dir.stored_name(name, ignores_case).into();
         Ok((dir, name))
     }
 

@@ -152,6 +152,7 @@ impl Log {
                 Some(unique) => future_dir_name(&input.partition, unique),
                 None => input.partition.to_string(),
             }),
+            name_claim: shared.claim_name(&input.partition)?,
             partition: input.partition.clone(),
             topic_id: input.topic_id,
             config: input.config,

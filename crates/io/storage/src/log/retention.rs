@@ -291,6 +291,8 @@ impl Log {
             self.check_open().map_err(AppendError::Offline)?;
         }
         self.close_for_deletion();
+        // Held until the directory is renamed.
+        let _claim = self.name_claim.take();
         if !self.has_dir() {
             return Ok(None);
         }
@@ -311,6 +313,7 @@ impl Log {
         let renamed = self.shared.with_reserve(|| self.shared.disk.rename(&self.dir, &dir));
         renamed.map_err(|error| self.shared.to_append_error(&error))?;
         self.close_for_deletion();
+        let _claim = self.name_claim.take();
         self.note_dir_removed().map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
         Ok(Some(DeletedDir { shared: self.shared.clone(), dir }))
     }

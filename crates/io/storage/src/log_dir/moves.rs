@@ -152,12 +152,16 @@ impl LogDir {
     /// was copied.
     ///
     /// # Errors
-    /// The disk is full, or the directory is now offline.
+    /// The disk is full, there is a [`NameConflict`](super::NameConflict), or the directory is now offline.
     pub fn make_future(&self, partition: &TopicPartition, topic_id: Uuid, unique: Uuid) -> Result<(), DiskError> {
         if self.has_future(partition) {
             return Ok(());
         }
         let _waiting = wait_in_shortage();
+        let _claim = self.shared.claim_name(partition).map_err(|error| match error {
+            OpenError::Disk(error) => error,
+            conflict => DiskError::new("create a replica in", &self.shared.root, std::io::Error::other(conflict)),
+        })?;
         // These offsets belong to a log that was here before.
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, partition, None);
@@ -185,7 +189,7 @@ impl LogDir {
     /// - `unique`: makes the name of its directory unique.
     ///
     /// # Errors
-    /// Only [`OpenError::Disk`].
+    /// Only [`OpenError::Disk`] and [`OpenError::NameConflict`].
     pub fn future_log(
         &self,
         partition: &TopicPartition,
@@ -206,7 +210,7 @@ impl LogDir {
                 Ok((log, warnings)) if !warnings.iter().any(|warning| matches!(warning, OpenWarning::Damaged(_))) => {
                     return Ok(FutureLog::new(log, bugs::on("stale-future-goes-on")));
                 }
-                Err(OpenError::Disk(error)) => return Err(error.into()),
+                Err(error @ (OpenError::Disk(_) | OpenError::NameConflict(_))) => return Err(error),
                 Ok(_) | Err(OpenError::Missing { .. } | OpenError::LostEnd(_) | OpenError::OtherTopic { .. }) => {}
             }
             if let Some(dir) = self.remove_future(partition)? {

@@ -45,7 +45,7 @@ use storage::{
     checkpoint::format_offsets,
     disk::replace_file,
     epochs::{self, LeaderEpochs},
-    log_dir::make_dirs,
+    log_dir::{NewPartitionDirs, make_dirs},
     partition_metadata,
     producer_state::{SnapshotEntry, snapshot_bytes},
 };
@@ -293,7 +293,8 @@ impl Restorable {
     /// - `brokers`: as for [`records`](Self::records).
     ///
     /// # Errors
-    /// The disk failed. The next try writes the same files again.
+    /// The disk failed, or is case-insensitive and two topic names differ only in case. The next try writes the
+    /// same files again.
     pub fn write(
         &self,
         disk: &dyn Disk,
@@ -304,7 +305,7 @@ impl Restorable {
     ) -> Result<(), DiskError> {
         make_dirs(disk, dir)?;
         let is_ours = |topic, index| replicas(brokers, topic, index).first() == Some(&node);
-        let mut starts = SortedMap::new();
+        let (mut starts, mut homes) = (SortedMap::new(), NewPartitionDirs::default());
         let mut metadata: SortedMap<i32, Vec<Vec<u8>>> = SortedMap::new();
         for (at, (name, topic)) in self.topics.iter().enumerate() {
             for (&index, partition) in &topic.partitions {
@@ -317,9 +318,9 @@ impl Restorable {
                 if !is_ours(at, index) {
                     continue;
                 }
-                let home = dir.join(format!("{name}-{index}"));
+                let id = TopicPartition::new(name.as_str(), index);
+                let home = homes.make(disk, dir, &id)?;
                 let OffsetRange { start, end } = partition.offsets;
-                make_dirs(disk, &home)?;
                 replace_file(disk, &home.join(PARTITION_METADATA), &partition_metadata(topic.id))?;
                 replace_file(disk, &home.join(epochs::FILE_NAME), &partition.epochs.to_bytes())?;
                 let open = if bugs::on("restore-forgets-transactions") { &[][..] } else { &partition.open };
@@ -329,7 +330,7 @@ impl Restorable {
                     &snapshot_bytes(open.iter().copied()),
                 )?;
                 replace_file(disk, &home.join(format!("{:020}.log", end.0)), b"")?;
-                starts.insert(TopicPartition::new(name.as_str(), index), start);
+                starts.insert(id, start);
             }
         }
         for (index, values) in metadata {

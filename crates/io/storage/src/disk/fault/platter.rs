@@ -265,6 +265,12 @@ impl Dir {
         &self.cached
     }
 
+    /// The spelling of the existing entry that `name` refers to, or else `name` itself.
+    pub(super) fn stored_name<'a>(&'a self, name: &'a str, ignores_case: bool) -> &'a str {
+        let found = ignores_case.then(|| self.cached.keys().find(|stored| stored.eq_ignore_ascii_case(name)));
+        found.flatten().map_or(name, |stored| stored)
+    }
+
     pub(super) fn synced_names(&self) -> &Names {
         &self.durable
     }

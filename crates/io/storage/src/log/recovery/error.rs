@@ -7,6 +7,7 @@ use protocol::types::{OffsetRange, Uuid};
 use crate::{
     disk::DiskError,
     log::{Damage, LostEnd},
+    log_dir::NameConflict,
     scan::Flaw,
 };
 
@@ -31,6 +32,9 @@ pub enum OpenError {
         /// The id in `partition.metadata`; `None` if there is none and the owner of the records is unknown.
         found: Option<Uuid>,
     },
+    /// The directory belongs to a topic whose name differs only in case.
+    #[error("{0}")]
+    NameConflict(NameConflict),
     /// The disk failed.
     #[error("{0}")]
     Disk(DiskError),
