@@ -6,7 +6,7 @@
 //! After a power cut, only what was synced is certain; any part of the rest may survive, in any order. Code above this
 //! trait must not rely on anything else.
 //!
-//! - [`OsDisk`]: the real disk, through `rustix`. The only place in this crate that uses files.
+//! - [`OsDisk`]: the real disk, through `rustix`. With `platform`, the only code in this crate that uses files.
 //! - `FaultDisk` (feature `fault`): in memory, and deterministic from a seed.
 //!
 //! Never retry a failed `sync`: Linux marks the pages as clean, and the next call succeeds although the data is lost.
@@ -255,7 +255,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// The size of the file.
     fn size(&self) -> Result<u64>;
 
-    /// Makes the content survive a power cut (`fdatasync`). For the name, use [`Disk::sync_dir`].
+    /// Makes the content survive a power cut (`fdatasync` or `F_FULLFSYNC`). For the name, use [`Disk::sync_dir`].
     fn sync(&self) -> Result<()>;
 
     /// Whether something was written with this handle since its last sync.

@@ -28,6 +28,7 @@ pub mod log;
 pub mod log_dir;
 pub mod manifest;
 mod names;
+mod platform;
 pub mod producer_state;
 mod remote_segment;
 mod scan;

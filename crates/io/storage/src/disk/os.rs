@@ -3,7 +3,6 @@
 use std::{
     fs, io,
     io::IoSlice,
-    num::NonZeroU64,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::{Path, PathBuf},
     sync::{
@@ -16,7 +15,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::sorted::SortedSet;
 use rustix::{
-    fs::{Access, Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfs},
+    fs::{Access, FlockOperation, Mode, OFlags, StatVfs},
     io::Errno,
     process::{Flock, FlockType, Resource, getrlimit},
 };
@@ -26,7 +25,7 @@ use super::{
     Permission, Result,
     shrink::{self, InUse},
 };
-use crate::blocking;
+use crate::{blocking, platform};
 
 /// With fewer free inodes, a file system counts as full.
 const INODES_KEPT: u64 = 256;
@@ -172,7 +171,7 @@ impl Disk for OsDisk {
     fn sync_dir(&self, dir: &Path) -> Result<()> {
         let _call = blocking::announce();
         let fd = open_fd(dir, OFlags::RDONLY | OFlags::DIRECTORY)?;
-        rustix::fs::fsync(fd).map_err(|error| DiskError::new("sync", dir, error))
+        platform::sync_all(&fd).map_err(|error| DiskError::new("sync", dir, error))
     }
 
     fn file_system(&self, path: &Path) -> Result<Box<dyn FileSystem>> {
@@ -185,7 +184,8 @@ impl Disk for OsDisk {
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         // The last inodes are as scarce as the last blocks. Some file systems have no fixed number, and report 0
         // of 0. File servers may report none free for ever.
-        let lacks_inodes = has_few_inodes(&stat) && rustix::fs::statfs(path).is_ok_and(|stat| is_local(stat.f_type));
+        let lacks_inodes =
+            has_few_inodes(&stat) && rustix::fs::statfs(path).is_ok_and(|stat| platform::is_local(&stat));
         let usable = if lacks_inodes { stat.f_favail * BYTES_PER_INODE } else { u64::MAX };
         Ok((bytes(stat.f_bavail).min(usable), bytes(stat.f_blocks)))
     }
@@ -195,7 +195,7 @@ impl Disk for OsDisk {
         let mut locked = LOCKED.lock();
         let failed = |error| DiskError::new("lock", path, error);
         if let Ok(stat) = rustix::fs::stat(path)
-            && locked.contains(&(stat.st_dev, stat.st_ino))
+            && locked.contains(&platform::file_key(&stat))
         {
             return Err(LockError::Held { by: None });
         }
@@ -208,7 +208,7 @@ impl Disk for OsDisk {
             Err(error) => return Err(failed(error).into()),
         }
         let stat = rustix::fs::fstat(&fd).map_err(failed)?;
-        let key = (stat.st_dev, stat.st_ino);
+        let key = platform::file_key(&stat);
         locked.insert(key);
         Ok(Box::new(OsLock { key, fd: Some(fd) }))
     }
@@ -230,7 +230,8 @@ impl Inspector for OsDisk {
     fn file_id(&self, path: &Path) -> Result<FileId> {
         let _call = blocking::announce();
         let stat = rustix::fs::stat(path).map_err(|error| DiskError::new("stat", path, error))?;
-        Ok(FileId { device: stat.st_dev, inode: stat.st_ino })
+        let (device, inode) = platform::file_key(&stat);
+        Ok(FileId { device, inode })
     }
 
     fn file_size(&self, path: &Path) -> Result<u64> {
@@ -269,33 +270,8 @@ struct OsFileSystem {
 impl FileSystem for OsFileSystem {
     fn sync(&self) -> Result<bool> {
         let _call = blocking::announce();
-        let failed = |error| DiskError::new("sync", &self.path, error);
-        rustix::fs::syncfs(&self.fd).map_err(failed)?;
-        let kind = rustix::fs::fstatfs(&self.fd).map_err(failed)?.f_type;
-        let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-        Ok(syncfs_tells_errors(&release) && SYNCFS_SYNCS.iter().any(|(_, known)| *known == kind))
+        platform::sync_file_system(&self.fd).map_err(|error| DiskError::new("sync", &self.path, error))
     }
-}
-
-/// The file systems whose `syncfs` does what `fsync` does for each file, by the number in `linux/magic.h`.
-///
-/// Others return success for less. FUSE does not pass `syncfs` on to most servers, and overlayfs does not return the
-/// write errors of the file system below it.
-const SYNCFS_SYNCS: [(&str, i64); 3] = [("ext4", 0xef53), ("XFS", 0x5846_5342), ("btrfs", 0x9123_683e)];
-
-/// The other file systems that are known to be on this machine.
-const ALSO_LOCAL: [(&str, i64); 4] =
-    [("tmpfs", 0x0102_1994), ("overlayfs", 0x794c_7630), ("ZFS", 0x2fc1_2fc1), ("F2FS", 0xf2f5_2010)];
-
-fn is_local(kind: i64) -> bool {
-    SYNCFS_SYNCS.iter().chain(&ALSO_LOCAL).any(|(_, known)| *known == kind)
-}
-
-/// Whether `syncfs` returns the write errors of files in this release of Linux: it does since 5.8.
-fn syncfs_tells_errors(release: &str) -> bool {
-    let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse::<u32>().ok());
-    let (major, minor) = (numbers.next().flatten(), numbers.next().flatten());
-    major.zip(minor).is_some_and(|version| version >= (5, 8))
 }
 
 #[derive(Debug)]
@@ -330,7 +306,7 @@ impl OsFile {
     }
 }
 
-/// The most slices that a `pwritev` accepts (`IOV_MAX` on Linux).
+/// The most slices that a `pwritev` accepts (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 
 impl DiskFile for OsFile {
@@ -376,7 +352,7 @@ impl DiskFile for OsFile {
     fn sync(&self) -> Result<()> {
         let _call = blocking::announce();
         self.is_dirty.store(false, Ordering::Relaxed);
-        rustix::fs::fdatasync(&self.fd).map_err(|error| self.failed("sync", error))
+        platform::sync_data(&self.fd).map_err(|error| self.failed("sync", error))
     }
 
     fn is_dirty(&self) -> bool {
@@ -395,16 +371,12 @@ impl DiskFile for OsFile {
         if size <= from {
             return Ok(());
         }
-        match rustix::fs::fallocate(&self.fd, FallocateFlags::KEEP_SIZE, from, size - from) {
-            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
-            Err(error) => Err(self.failed("allocate space for", error)),
-        }
+        platform::allocate(&self.fd, from, size - from).map_err(|error| self.failed("allocate space for", error))
     }
 
     fn read_ahead(&self, position: u64, len: u64) {
         let _call = blocking::announce();
-        // The read itself reports any error.
-        let _ = rustix::fs::fadvise(&self.fd, position, NonZeroU64::new(len), Advice::WillNeed);
+        platform::read_ahead(&self.fd, position, len);
     }
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {
@@ -413,7 +385,7 @@ impl DiskFile for OsFile {
 
     fn is_on_file_server(&self) -> bool {
         let _call = blocking::announce();
-        !rustix::fs::fstatfs(&self.fd).is_ok_and(|stat| is_local(stat.f_type))
+        !rustix::fs::fstatfs(&self.fd).is_ok_and(|stat| platform::is_local(&stat))
     }
 
     fn path(&self) -> &Path {
@@ -432,19 +404,6 @@ impl DiskFile for OsFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn syncfs_is_believed_from_linux_5_8_on() {
-        let releases =
-            ["6.18.44-fc-v2836", "5.8.0", "5.10", "10.0.0", "5.7.19-200.fc32", "4.18.0-553.el8_10", "5", "", "x.y"];
-        let believed = releases.into_iter().filter(|release| syncfs_tells_errors(release));
-        assert_eq!(believed.collect::<Vec<_>>(), releases[..4]);
-    }
-    #[test]
-    fn syncfs_is_believed_only_on_file_systems_that_are_known() {
-        // It succeeds there, although nothing can be synced.
-        assert!(!OsDisk.file_system(Path::new("/proc")).unwrap().sync().unwrap());
-    }
 
     #[test]
     fn a_new_file_that_was_created_but_not_opened_is_removed() {

@@ -14,6 +14,8 @@ use rustix::{
     io::Result,
 };
 
+use crate::platform::file_key;
+
 /// How much goes at a time. With pages of 4 KiB, no folio of the cache lies across a multiple of this. One that did
 /// would be filled with zeros, also in a socket that has yet to send it.
 pub(super) const STEP: u64 = 4 << 20;
@@ -27,8 +29,7 @@ pub(super) struct InUse((u64, u64));
 
 impl InUse {
     pub(super) fn of(fd: &OwnedFd) -> Result<Self> {
-        let stat = fstat(fd)?;
-        let key = (stat.st_dev, stat.st_ino);
+        let key = file_key(&fstat(fd)?);
         *OPEN.lock().entry(key).or_default() += 1;
         Ok(Self(key))
     }
@@ -46,7 +47,7 @@ impl Drop for InUse {
 /// Empties a file that has no name any more, and is not in use. Leaves any other as it is.
 pub(super) fn shrink(fd: &OwnedFd) -> Result<()> {
     let stat = fstat(fd)?;
-    if rustix::param::page_size() > 4096 || stat.st_nlink > 0 || OPEN.lock().contains_key(&(stat.st_dev, stat.st_ino)) {
+    if rustix::param::page_size() > 4096 || stat.st_nlink > 0 || OPEN.lock().contains_key(&file_key(&stat)) {
         return Ok(());
     }
     (0..stat.st_size.unsigned_abs().div_ceil(STEP)).rev().try_for_each(|steps| ftruncate(fd, steps * STEP))
