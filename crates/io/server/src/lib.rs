@@ -10,4 +10,5 @@
 
 mod metrics;
 pub mod net;
+mod platform;
 pub mod runtime;

@@ -10,10 +10,12 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
+use crate::platform::{proc_path, read_proc};
+
 /// Writes CPU time, memory, open files and disk traffic, as far as the system reports them.
 pub(super) fn write(out: &mut Writer) {
     // Fields 14 and 15 count the ticks in the process and in the kernel for it. The name before them may have spaces.
-    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let stat = read_proc("self/stat").unwrap_or_default();
     let fields = stat.rsplit_once(") ").map(|(_, rest)| rest.split(' ').collect::<Vec<_>>()).unwrap_or_default();
     let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();
     let mut family = out.counters("process_cpu_seconds", "CPU time");
@@ -22,10 +24,10 @@ pub(super) fn write(out: &mut Writer) {
         family.series(&[], seconds);
     }
     let pages = fields.get(21).and_then(|pages| pages.parse::<i64>().ok());
-    let files = fs::read_dir("/proc/self/fd").map(|files| files.count() as i64).ok();
+    let files = proc_path("self/fd").and_then(|dir| fs::read_dir(dir).ok()).map(|files| files.count() as i64);
     let files_max = getrlimit(Resource::Nofile).current.and_then(|most| i64::try_from(most).ok());
     let bytes = pages.map(|pages| pages * page_size() as i64);
-    let io = fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let io = read_proc("self/io").unwrap_or_default();
     let disk = |field| io.lines().find_map(|line| line.strip_prefix(field)?.trim().parse::<i64>().ok());
     let (read, written) = (disk("read_bytes: "), disk("write_bytes: "));
     for (name, help, value) in [

@@ -15,6 +15,8 @@ use std::{
 
 use parking_lot::Mutex;
 
+use crate::platform;
+
 /// The size of a new buffer, and of most reads.
 pub const READ_SIZE: usize = 64 * 1024;
 
@@ -255,7 +257,7 @@ impl BufferPool {
     }
 
     fn kept(&self) -> &Mutex<Vec<Vec<u8>>> {
-        &self.kept[rustix::thread::sched_getcpu() % CPU_GROUPS]
+        &self.kept[platform::current_cpu().map_or(0, |cpu| cpu % CPU_GROUPS)]
     }
 }
 

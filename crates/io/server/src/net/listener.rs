@@ -24,6 +24,7 @@ use super::{
     pool, socket_buffers,
     unauthenticated::{CloseHandle, LoginMemory},
 };
+use crate::platform;
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.
@@ -274,15 +275,15 @@ fn bound_to(address: SocketAddr) -> io::Result<Socket> {
 
 /// The process that listens on `port`, as `name (pid 123)`, if `/proc` shows it to this user.
 fn holder_of(port: u16) -> Option<String> {
-    let inode = ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|table| {
-        std::fs::read_to_string(table).ok()?.lines().skip(1).find_map(|line| {
+    let inode = ["net/tcp", "net/tcp6"].iter().find_map(|table| {
+        platform::read_proc(table)?.lines().skip(1).find_map(|line| {
             let fields = line.split_whitespace().collect::<Vec<_>>();
             let local = u16::from_str_radix(fields.get(1)?.rsplit(':').next()?, 16).ok()?;
             // 0A is LISTEN.
             (local == port && *fields.get(3)? == "0A").then(|| format!("socket:[{}]", fields.get(9).unwrap_or(&"")))
         })
     })?;
-    std::fs::read_dir("/proc").ok()?.filter_map(Result::ok).find_map(|process| {
+    std::fs::read_dir(platform::proc_path("")?).ok()?.filter_map(Result::ok).find_map(|process| {
         let pid = process.file_name().to_str()?.parse::<u32>().ok()?;
         let mut files = std::fs::read_dir(process.path().join("fd")).ok()?.filter_map(Result::ok);
         files.any(|fd| std::fs::read_link(fd.path()).is_ok_and(|target| target.as_os_str() == inode.as_str())).then(

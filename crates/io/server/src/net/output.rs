@@ -1,8 +1,8 @@
 //! Writes responses to a connection.
 //!
 //! Everything that is ready goes out together: many small responses in one call, and the bytes before a file range with
-//! a hint that more follows, so that both leave in one segment. Large file ranges go from the page cache to the socket
-//! without a copy. Small ones are copied into the response, because that costs less than the extra calls.
+//! a hint that more follows, so that both leave in one segment. On Linux, large file ranges go from the page cache to
+//! the socket without a copy. Small ones are copied into the response, because that costs less than the extra calls.
 //!
 //! Data outside the page cache are read into it first, on another thread: that costs less than a thread of
 //! the pool that has to be replaced. The same holds for a file in an object store. It has no descriptor, so its bytes
@@ -13,16 +13,11 @@
 use std::{
     cell::Cell,
     collections::VecDeque,
-    io::{self, IoSlice, IoSliceMut},
-    num::NonZeroU64,
-    os::fd::BorrowedFd,
+    io::{self, IoSlice},
+    os::fd::{AsFd as _, BorrowedFd},
 };
 
-use rustix::{
-    fs::{Advice, fadvise, sendfile},
-    io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
-    net::{SendAncillaryBuffer, SendFlags, sendmsg},
-};
+use rustix::io::{Errno, pread, retry_on_intr};
 use server_common::ResponseFrame;
 use storage::{
     blocking,
@@ -35,6 +30,7 @@ use super::{
     pool::Socket,
     tls::{ENCRYPTED_AT_ONCE, Tls},
 };
+use crate::platform;
 
 /// The most pieces that one call writes.
 const IOVECS_MAX: usize = 64;
@@ -244,18 +240,14 @@ impl Output {
     }
 
     fn send_bytes(&self, socket: &Socket) -> io::Result<usize> {
-        let mut flags = SendFlags::NOSIGNAL;
         let mut pieces = Vec::with_capacity(self.chunks.len().min(IOVECS_MAX));
         for chunk in &self.chunks {
             match chunk {
                 Chunk::Bytes(bytes, from) if pieces.len() < IOVECS_MAX => pieces.push(IoSlice::new(&bytes[*from..])),
-                _ => {
-                    flags |= SendFlags::MORE;
-                    break;
-                }
+                _ => break,
             }
         }
-        Ok(sendmsg(socket, &pieces, &mut SendAncillaryBuffer::default(), flags)?)
+        Ok(platform::send_vectored(socket.as_fd(), &pieces, pieces.len() < self.chunks.len())?)
     }
 
     fn advance(&mut self, mut count: usize) {
@@ -297,13 +289,10 @@ fn descriptor(range: &FileRange) -> io::Result<BorrowedFd<'_>> {
     range.file.fd().ok_or_else(|| io::ErrorKind::Unsupported.into())
 }
 
-/// Reads from the page cache without waiting for the disk. If the file system does not support that, it may wait.
+/// Reads from the page cache without waiting for the disk. If the system does not support that, it may wait.
 fn read_cached(file: BorrowedFd<'_>, into: &mut [u8], position: u64) -> rustix::io::Result<usize> {
     let _call = blocking::announce();
-    retry_on_intr(|| match preadv2(file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT) {
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) => pread(file, &mut *into, position),
-        read => read,
-    })
+    retry_on_intr(|| platform::read_cached(file, into, position))
 }
 
 /// Whether a range seems to be in the page cache. Checks only its last byte, because sequential reads bring in
@@ -329,7 +318,7 @@ pub(super) fn load_into_page_cache(range: FileRange, downloads: &Handle) -> Join
 
 fn read_into_cache(range: &FileRange) -> io::Result<()> {
     let file = descriptor(range)?;
-    fadvise(file, range.position, NonZeroU64::new(range.len), Advice::WillNeed)?;
+    platform::read_ahead(file, range.position, range.len)?;
     let mut last = [0];
     retry_on_intr(|| pread(file, &mut last, range.position + range.len - 1))?;
     Ok(())
@@ -368,9 +357,8 @@ fn inline_file_ranges(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize
 
 fn send_file(socket: &Socket, range: &FileRange, most: u64) -> io::Result<usize> {
     let file = descriptor(range)?;
-    let (mut position, count) = (range.position, range.len.min(most) as usize);
     let _call = blocking::announce();
-    Ok(sendfile(socket, file, Some(&mut position), count)?)
+    Ok(platform::send_file(socket.as_fd(), file, range.position, range.len.min(most) as usize)?)
 }
 
 #[cfg(test)]
@@ -549,10 +537,11 @@ mod tests {
 
     fn evict(range: &FileRange) {
         range.file.sync().unwrap();
-        fadvise(descriptor(range).unwrap(), 0, None, Advice::DontNeed).unwrap();
+        #[cfg(target_os = "linux")]
+        rustix::fs::fadvise(descriptor(range).unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
     }
 
-    /// A file system in memory has nothing to evict.
+    /// A file system in memory has nothing to evict, and the portable implementation cannot detect an eviction.
     fn can_evict() -> bool {
         let dir = tempfile::tempdir().unwrap();
         (0..50).any(|_| {

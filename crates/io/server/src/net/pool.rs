@@ -4,7 +4,7 @@
 //! file server does not respond. In tokio, only one sleeping worker watches the sockets, so nobody does once that one
 //! blocks; and tasks that it has woken stay with it. Here:
 //!
-//! - Every idle thread waits on the same epoll instance, and the kernel wakes one for each socket that is ready.
+//! - Every idle thread waits on the same [`Poller`], which wakes one of them when a socket is ready.
 //! - All tasks that can run are in one queue. A task that another one wakes runs next on the same thread, without a
 //!   system call. So a task that goes on working has to [share](Pool::wake_idle_thread) the queue first.
 //! - The [watchdog] replaces threads that are blocked on a disk. The extra threads end when they are no longer needed.
@@ -20,7 +20,6 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    os::fd::OwnedFd,
     sync::{Arc, Weak},
     task::Poll,
     thread,
@@ -30,18 +29,13 @@ use std::{
 use async_task::{Runnable, ScheduleInfo, Task, WithInfo};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use protocol::types::Monotonic;
-use rustix::{
-    buffer::spare_capacity,
-    event::{
-        EventfdFlags, Timespec,
-        epoll::{self, Event, EventData, EventFlags},
-        eventfd,
-    },
-};
 use storage::blocking::{self, ThreadId};
 use tokio::runtime::Handle;
 
-use crate::runtime::Clock;
+use crate::{
+    platform::{Event, Events, Poller, Wait},
+    runtime::Clock,
+};
 
 mod socket;
 #[cfg(test)]
@@ -50,12 +44,6 @@ mod watchdog;
 
 pub use socket::Socket;
 pub(crate) use watchdog::register_thread;
-
-/// The token of the eventfd that wakes an idle thread. The tokens of sockets are their descriptors.
-const BELL: u64 = u64::MAX;
-
-/// The most sockets that a thread takes at once if no other one is idle.
-const EVENTS_MAX: usize = 128;
 
 /// If no thread is idle, they look at the sockets after so many tasks.
 const TASKS_BETWEEN_POLLS: u32 = 32;
@@ -79,8 +67,7 @@ pub struct Pool {
     clock: Clock,
     /// For timers and blocking tasks.
     runtime: Handle,
-    epoll: OwnedFd,
-    bell: OwnedFd,
+    poller: Poller,
     sockets: socket::Registry,
     state: Mutex<State>,
     watchdog: Condvar,
@@ -130,18 +117,14 @@ impl Pool {
     /// # Errors
     /// The system refused threads or descriptors.
     pub fn start(name: &'static str, size: usize, clock: Clock, runtime: Handle) -> io::Result<Arc<Self>> {
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        // Each write is an edge, so nobody has to read the counter.
-        epoll::add(&epoll, &bell, EventData::new_u64(BELL), EventFlags::IN | EventFlags::ET)?;
+        let poller = Poller::new()?;
         let pool = Arc::new_cyclic(|this| Self {
             name,
             size,
             this: Weak::clone(this),
             clock,
             runtime,
-            epoll,
-            bell,
+            poller,
             sockets: socket::Registry::default(),
             state: Mutex::new(State { wanted: size, ..State::default() }),
             watchdog: Condvar::new(),
@@ -227,7 +210,7 @@ impl Pool {
         let mut state = self.state.lock();
         state.is_stopping = true;
         self.watchdog.notify_one();
-        self.write_bell();
+        self.poller.ring();
         self.ended.wait_while_for(&mut state, |state| state.threads > 0, timeout);
         while let Some(runnable) = state.queue.pop_front() {
             // Its future may wake others when it is dropped.
@@ -240,12 +223,8 @@ impl Pool {
         if !state.queue.is_empty() && state.idle > 0 && !state.is_rung {
             state.is_rung = true;
             drop(state);
-            self.write_bell();
+            self.poller.ring();
         }
-    }
-
-    fn write_bell(&self) {
-        rustix::io::write(&self.bell, &1_u64.to_ne_bytes()).expect("the counter has 64 bits");
     }
 
     /// Call this before the number of busy threads changes.
@@ -271,7 +250,7 @@ impl Pool {
         let _entered = self.runtime.enter();
         let _registered = register_thread();
         POOL.set(std::ptr::from_ref(self).addr());
-        let (mut one, mut many) = (Vec::with_capacity(1), Vec::with_capacity(EVENTS_MAX));
+        let mut events = Events::new();
         let mut state = self.state.lock();
         state.ids[number] = Some(blocking::current());
         while state.threads <= state.wanted && !state.is_stopping {
@@ -279,8 +258,7 @@ impl Pool {
             if !has_idle && state.until_poll == 0 && !state.queue.is_empty() {
                 state.until_poll = TASKS_BETWEEN_POLLS;
                 drop(state);
-                self.wait_for_sockets(&mut many, Some(&Timespec::default()));
-                self.wake(&mut many);
+                self.poll_sockets(&mut events, Wait::Never);
                 state = self.state.lock();
             } else if let Some(runnable) = state.queue.pop_front() {
                 state.until_poll = state.until_poll.saturating_sub(1);
@@ -294,10 +272,7 @@ impl Pool {
                 self.count_busy(&mut state);
                 (state.doing[number], state.idle) = (Doing::Idle, state.idle + 1);
                 drop(state);
-                // The kernel wakes another idle thread for each socket that this one leaves.
-                let events = if has_idle { &mut one } else { &mut many };
-                self.wait_for_sockets(events, None);
-                self.wake(events);
+                self.poll_sockets(&mut events, if has_idle { Wait::ForOne } else { Wait::ForMany });
                 state = self.state.lock();
                 self.count_busy(&mut state);
                 (state.idle, state.until_poll) = (state.idle - 1, TASKS_BETWEEN_POLLS);
@@ -308,22 +283,15 @@ impl Pool {
         self.ended.notify_all();
         drop(state);
         // Another thread has to run what this one has woken, or has to end too.
-        self.write_bell();
+        self.poller.ring();
     }
 
-    fn wait_for_sockets(&self, events: &mut Vec<Event>, timeout: Option<&Timespec>) {
-        rustix::io::retry_on_intr(|| epoll::wait(&self.epoll, spare_capacity(events), timeout))
-            .expect("the epoll instance is ours");
-    }
-
-    /// Puts the tasks of these sockets into the queue.
-    fn wake(&self, events: &mut Vec<Event>) {
-        for Event { flags, data, .. } in events.drain(..) {
-            match data.u64() {
-                BELL => self.state.lock().is_rung = false,
-                token => self.sockets.wake(token, flags),
-            }
-        }
+    /// Puts the tasks of ready sockets into the queue.
+    fn poll_sockets(&self, events: &mut Events, wait: Wait) {
+        self.poller.wait(events, wait, |event| match event {
+            Event::Bell => self.state.lock().is_rung = false,
+            Event::Socket { token, is_readable, is_writable } => self.sockets.wake(token, is_readable, is_writable),
+        });
     }
 }
 

@@ -8,6 +8,8 @@ use std::{io, os::fd::AsFd, sync::Once};
 use metadata::config::{BrokerLayers, ServerConfig};
 use socket2::SockRef;
 
+use crate::platform;
+
 const TUNED_MAX: usize = 4 << 20;
 
 /// A config, the kernel's limit for it, and whether the log has said that this is too low.
@@ -23,8 +25,8 @@ impl BufferSize {
         let Ok(bytes @ TUNED_MAX..) = usize::try_from(BrokerLayers::of_file(&config.file).int(name)) else {
             return Ok(());
         };
-        let most = std::fs::read_to_string(format!("/proc/sys/net/core/{limit}"));
-        match most.ok().and_then(|text| text.trim().parse::<usize>().ok()) {
+        let most = platform::read_proc(&format!("sys/net/core/{limit}"));
+        match most.and_then(|text| text.trim().parse::<usize>().ok()) {
             _ if bytes == TUNED_MAX => Ok(()),
             Some(most) if most < bytes => {
                 warning.call_once(|| tracing::warn!("{name} has no effect, because net.core.{limit} is only {most}"));

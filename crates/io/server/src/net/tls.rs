@@ -6,9 +6,8 @@
 //! After each [`decrypt`](Tls::decrypt), only an incomplete record is left to decrypt. So rustls never finds received
 //! data while it encrypts.
 
-use std::{io, sync::Arc};
+use std::{io, os::fd::AsFd as _, sync::Arc};
 
-use rustix::net::{SendFlags, send};
 use tls::ServerConfigs;
 use tls::rustls::{
     Error, InvalidMessage, ServerConfig,
@@ -21,6 +20,7 @@ use super::{
     buffers::{Buffer, BufferPool},
     pool::Socket,
 };
+use crate::platform;
 
 /// The most bytes of a handshake that may wait for its next message. A chain of certificates takes a tenth of this.
 const HANDSHAKE_MAX: usize = 64 * 1024;
@@ -227,7 +227,7 @@ impl Tls {
     pub(super) fn send(&mut self, socket: &Socket, buffers: &BufferPool) -> io::Result<bool> {
         while !self.encrypted.is_empty() {
             let bytes = self.encrypted.bytes();
-            match send(socket, bytes, SendFlags::NOSIGNAL).map_err(io::Error::from) {
+            match platform::send(socket.as_fd(), bytes).map_err(io::Error::from) {
                 Ok(count) => self.encrypted.consume(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

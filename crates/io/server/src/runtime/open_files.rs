@@ -11,7 +11,10 @@ use storage::{
     disk::{Descriptors, OpenFileLimits},
 };
 
-use crate::net::{ConnectionLimits, listener::is_for_nodes};
+use crate::{
+    net::{ConnectionLimits, listener::is_for_nodes},
+    platform,
+};
 
 /// With fewer open files than this, a node would wait for descriptors that it holds itself.
 const LEAST: usize = 64;
@@ -27,7 +30,7 @@ const WARNED_EVERY_MS: u64 = 10_000;
 /// It is too low for a node.
 pub(super) fn raise(config: &ServerConfig) -> io::Result<ConnectionLimits> {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
+    limit.current = platform::open_files_ceiling(limit);
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::debug!(%error, "cannot raise the open file limit");
     }

@@ -4,6 +4,8 @@ use std::{future::pending, io};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::platform;
+
 /// SIGTERM, SIGINT and SIGHUP. Apache Kafka stops cleanly on all three.
 ///
 /// They need handlers: the first process of a container gets no signal for which it has none.
@@ -47,7 +49,7 @@ impl StopSignals {
 /// `nohup` starts a process with SIGHUP ignored, and a handler would undo that. Where the system does not say whether
 /// it is ignored, it stays as it is.
 fn may_catch_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let status = platform::read_proc("self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // The lowest bit is that of signal 1.
     ignored.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 0)

@@ -180,7 +180,7 @@ fn a_port_in_use_names_who_has_it() {
     format_dirs(&OsDisk, &config);
     let message = Server::start(config).expect_err("the port is taken").to_string();
     let pid = format!("(pid {})", std::process::id());
-    assert!(message.contains(&pid) && message.contains(&port.to_string()), "{message}");
+    assert!(message.contains(&pid) != crate::is_portable() && message.contains(&port.to_string()), "{message}");
 }
 
 #[test]

@@ -30,3 +30,8 @@ mod reloading;
 mod request_memory;
 mod sources;
 mod stalls;
+
+/// Whether the server runs its portable implementation, which has no procfs.
+fn is_portable() -> bool {
+    cfg!(not(target_os = "linux")) || std::env::var_os("MILENA_TEST_PORTABLE").is_some()
+}

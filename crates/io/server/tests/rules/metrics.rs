@@ -123,7 +123,12 @@ fn dashboards_find_how_partitions_and_brokers_are() {
     for (name, value) in expected {
         assert_eq!(server.metric(name), value, "{name}");
     }
-    assert!(server.metric("process_open_fds") > 5 && server.metric("process_resident_memory_bytes") > 1 << 20);
+    if crate::is_portable() {
+        let metrics = server.metrics("");
+        assert!(!metrics.contains("\nprocess_open_fds") && !metrics.contains("\nprocess_resident_memory_bytes"));
+    } else {
+        assert!(server.metric("process_open_fds") > 5 && server.metric("process_resident_memory_bytes") > 1 << 20);
+    }
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! A connected socket whose task runs in a [`Pool`].
 //!
-//! epoll reports it only once, and only after its task has asked for that (`EPOLLONESHOT`). So bytes that arrive while
-//! the task runs wake no other thread.
+//! Each time the task waits, it [arms](platform::Poller::arm) the socket for one event.
 
 use std::{
     future::poll_fn,
     io,
     net::{Shutdown, TcpStream},
-    os::fd::{AsFd, AsRawFd, BorrowedFd},
+    os::fd::{AsFd, BorrowedFd},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -18,24 +17,20 @@ use std::{
 use parking_lot::Mutex;
 use rustix::{
     buffer::spare_capacity,
-    event::{
-        PollFd, PollFlags, Timespec,
-        epoll::{self, EventData, EventFlags},
-        poll,
-    },
     io::{Errno, retry_on_intr},
-    net::{RecvFlags, SendFlags, recv, send},
+    net::{RecvFlags, recv},
 };
 
 use super::Pool;
+use crate::platform::{self, Interest};
 
-/// What epoll has said about a socket.
+/// What the poller has reported about a socket.
 #[derive(Debug, Default)]
 struct Readiness {
     may_read: AtomicBool,
     may_write: AtomicBool,
-    /// The task, and what epoll reports next.
-    waiting: Mutex<Option<(Waker, EventFlags)>>,
+    /// The task, and what it waits for.
+    waiting: Mutex<Option<(Waker, Interest)>>,
 }
 
 /// The sockets of a pool, by their descriptors.
@@ -44,11 +39,10 @@ pub(super) struct Registry(Mutex<Vec<Option<Arc<Readiness>>>>);
 
 impl Registry {
     /// Passes an event on. If it was for an earlier socket with this descriptor, the task only tries once too often.
-    pub(super) fn wake(&self, token: u64, flags: EventFlags) {
-        let Some(readiness) = self.0.lock().get(token as usize).cloned().flatten() else { return };
-        let ended = EventFlags::HUP | EventFlags::ERR;
-        for (flag, may) in [(EventFlags::IN, &readiness.may_read), (EventFlags::OUT, &readiness.may_write)] {
-            if flags.intersects(flag | ended) {
+    pub(super) fn wake(&self, token: usize, is_readable: bool, is_writable: bool) {
+        let Some(readiness) = self.0.lock().get(token).cloned().flatten() else { return };
+        for (is_ready, may) in [(is_readable, &readiness.may_read), (is_writable, &readiness.may_write)] {
+            if is_ready {
                 may.store(true, Ordering::Release);
             }
         }
@@ -95,7 +89,7 @@ impl Socket {
     pub fn new(stream: TcpStream, pool: &Arc<Pool>) -> io::Result<Self> {
         let socket = Self { stream: Arc::new(stream), readiness: Arc::default(), pool: Arc::clone(pool) };
         pool.sockets.set(socket.token(), Some(Arc::clone(&socket.readiness)));
-        epoll::add(&pool.epoll, &socket, EventData::new_u64(socket.token() as u64), EventFlags::ONESHOT)?;
+        pool.poller.add(socket.as_fd())?;
         Ok(socket)
     }
 
@@ -106,7 +100,7 @@ impl Socket {
     }
 
     fn token(&self) -> usize {
-        self.stream.as_raw_fd().unsigned_abs() as usize
+        platform::token_of(self.as_fd())
     }
 
     /// The pool that watches it.
@@ -121,8 +115,8 @@ impl Socket {
         self.readiness.may_read.load(Ordering::Acquire)
     }
 
-    /// Lets the next read try, although the last one emptied the socket. If more has arrived, epoll would wake another
-    /// thread for it.
+    /// Lets the next read try, although the last one emptied the socket. If more has arrived, the poller would wake
+    /// another thread for it.
     pub fn expect_more(&self) {
         self.readiness.may_read.store(true, Ordering::Release);
     }
@@ -173,8 +167,8 @@ impl Socket {
 
     /// Writes as much as the socket takes, or wakes the task once it takes something.
     pub fn poll_write(&self, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match retry_on_intr(|| send(self, bytes, SendFlags::NOSIGNAL)) {
-            Err(Errno::AGAIN) => self.wake_at(EventFlags::OUT, cx)?,
+        match retry_on_intr(|| platform::send(self.as_fd(), bytes)) {
+            Err(Errno::AGAIN) => self.wake_at(Interest::Write, cx)?,
             sent => return Poll::Ready(Ok(sent?)),
         }
         Poll::Pending
@@ -185,7 +179,7 @@ impl Socket {
     /// # Errors
     /// The system has no memory to watch the socket.
     pub fn wake_when_readable(&self, cx: &Context<'_>) -> io::Result<()> {
-        self.wake_at(EventFlags::IN, cx)
+        self.wake_at(Interest::Read, cx)
     }
 
     /// Whether the other side has closed, also behind bytes that are not read yet.
@@ -193,8 +187,7 @@ impl Socket {
     /// # Errors
     /// The same.
     pub fn is_closed(&self) -> io::Result<bool> {
-        let mut watched = [PollFd::new(self, PollFlags::RDHUP)];
-        Ok(retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0)
+        self.pool.poller.is_closed(self.as_fd())
     }
 
     /// Like [`is_closed`](Self::is_closed). If the other side closes later, that wakes the task.
@@ -204,7 +197,7 @@ impl Socket {
     pub fn poll_closed(&self, cx: &Context<'_>) -> io::Result<bool> {
         let is_closed = self.is_closed()?;
         if !is_closed {
-            self.wake_at(EventFlags::RDHUP, cx)?;
+            self.wake_at(Interest::Close, cx)?;
         }
         Ok(is_closed)
     }
@@ -217,7 +210,7 @@ impl Socket {
         self.readiness.may_write.store(false, Ordering::Release);
         poll_fn(|cx| match self.readiness.may_write.load(Ordering::Acquire) {
             true => Poll::Ready(Ok(())),
-            false => self.wake_at(EventFlags::OUT, cx).map_or_else(|error| Poll::Ready(Err(error)), |()| Poll::Pending),
+            false => self.wake_at(Interest::Write, cx).map_or_else(|error| Poll::Ready(Err(error)), |()| Poll::Pending),
         })
         .await
     }
@@ -235,8 +228,8 @@ impl Socket {
         .await
     }
 
-    /// epoll looks at the socket when it is asked, so it does not matter what has happened before.
-    fn wake_at(&self, event: EventFlags, cx: &Context<'_>) -> io::Result<()> {
+    /// The poller also reports a socket that is already ready, so no event can be missed.
+    fn wake_at(&self, event: Interest, cx: &Context<'_>) -> io::Result<()> {
         {
             let mut waiting = self.readiness.waiting.lock();
             if waiting.as_ref().is_some_and(|(_, asked)| *asked == event) {
@@ -244,7 +237,6 @@ impl Socket {
             }
             *waiting = Some((cx.waker().clone(), event));
         }
-        let token = EventData::new_u64(self.token() as u64);
-        Ok(epoll::modify(&self.pool.epoll, self, token, event | EventFlags::ONESHOT)?)
+        self.pool.poller.arm(self.as_fd(), event)
     }
 }

@@ -1,6 +1,7 @@
 use std::{
     io::{Read as _, Write as _},
     net::{TcpListener, TcpStream},
+    os::fd::AsFd as _,
     sync::mpsc,
 };
 
@@ -8,6 +9,7 @@ use parking_lot::RwLock;
 use tokio::{runtime::Runtime, sync::oneshot};
 
 use super::*;
+use crate::platform::Interest;
 
 /// Only a test that fails waits this long.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -152,4 +154,42 @@ fn a_task_that_is_dropped_closes_its_socket_and_a_panic_ends_only_its_task() {
     drop(task);
     assert_eq!(client.read(&mut [0]).unwrap(), 0);
     pool.stop(WAIT_TIMEOUT);
+}
+
+/// Both ends of a connection, and a poller for the server's end, which has unread bytes.
+fn watched() -> (TcpStream, TcpStream, Poller) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let (server, poller) = (listener.accept().unwrap().0, Poller::new().unwrap());
+    client.write_all(b"x").unwrap();
+    server.peek(&mut [0]).unwrap();
+    poller.add(server.as_fd()).unwrap();
+    (client, server, poller)
+}
+
+fn events(poller: &Poller, wait: Wait) -> Vec<Event> {
+    let mut found = Vec::new();
+    poller.wait(&mut Events::new(), wait, |event| found.push(event));
+    found
+}
+
+#[test]
+fn a_socket_that_is_already_readable_is_reported_once_per_request() {
+    let (_client, server, poller) = watched();
+    for _ in 0..2 {
+        poller.arm(server.as_fd(), Interest::Read).unwrap();
+        assert!(matches!(events(&poller, Wait::Never)[..], [Event::Socket { is_readable: true, .. }]));
+        assert_eq!(events(&poller, Wait::Never), []);
+    }
+}
+
+#[test]
+fn a_close_is_noticed_behind_unread_bytes() {
+    let (client, server, poller) = watched();
+    poller.arm(server.as_fd(), Interest::Close).unwrap();
+    assert_eq!(events(&poller, Wait::Never), [], "the task would spin");
+    assert!(!poller.is_closed(server.as_fd()).unwrap());
+    drop(client);
+    assert!(matches!(events(&poller, Wait::ForOne)[..], [Event::Socket { .. }]));
+    assert!(poller.is_closed(server.as_fd()).unwrap());
 }

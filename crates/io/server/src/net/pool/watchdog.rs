@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use protocol::types::Monotonic;
-use rustix::thread::gettid;
 use storage::blocking::{self, Registration, ThreadId};
 
 use super::{Doing, Pool, State};
+use crate::platform;
 
 /// The most threads of a pool. Each belongs to a connection that waits for a disk, and takes about 50 KiB.
 const THREADS_MAX: usize = 4096;
@@ -64,13 +64,13 @@ pub(super) struct Watch {
 /// Lets watchdogs see the disk calls of this thread, until the result is dropped. Threads outside the pools need this
 /// if they hold locks that requests wait for.
 pub(crate) fn register_thread() -> Registration {
-    blocking::register(ThreadId(gettid().as_raw_nonzero().get()))
+    blocking::register(platform::thread_id())
 }
 
 /// Whether a thread neither runs nor waits for a CPU. If that is not known, it counts as asleep.
 fn is_asleep(id: ThreadId) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/self/task/{}/stat", id.0));
-    !stat.is_ok_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R')))
+    let stat = platform::read_proc(&format!("self/task/{}/stat", id.0));
+    !stat.is_some_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R')))
 }
 
 /// Most disk calls only copy to or from the page cache, so the announcement alone is not enough.
@@ -186,7 +186,7 @@ impl Pool {
                 needed => needed,
             };
             if state.threads > state.wanted || !state.queue.is_empty() && state.idle > 0 {
-                self.write_bell();
+                self.poller.ring();
             }
         }
     }
