@@ -18,6 +18,7 @@ mod habits;
 mod help;
 mod image;
 mod input;
+mod platform;
 #[cfg(test)]
 mod reference;
 mod terminal;

@@ -5,25 +5,22 @@
 
 use std::{
     io::{self, Read as _, Write as _},
-    os::{
-        linux::net::SocketAddrExt as _,
-        unix::{
-            fs::MetadataExt as _,
-            net::{SocketAddr, UnixListener, UnixStream},
-        },
+    os::unix::{
+        fs::MetadataExt as _,
+        net::{SocketAddr, UnixListener, UnixStream},
     },
     sync::{Arc, Mutex, Once, PoisonError, mpsc},
     thread,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::escape;
 use server::runtime::{self, Question, Server, Unhealthy};
 
 use super::server::in_variables;
-use crate::{image, terminal::to_stdout};
+use crate::{image, platform, terminal::to_stdout};
 
 /// Check the health of the node in this container
 ///
@@ -72,12 +69,13 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
 fn addresses() -> io::Result<Vec<SocketAddr>> {
     let root = std::fs::metadata("/")?;
     let name = std::env::var("MILENA_HEALTH_NAME").unwrap_or_default();
-    let address = |slot| SocketAddr::from_abstract_name(format!("milena/{}/{}/{name}/{slot}", root.dev(), root.ino()));
+    let address = |slot| platform::abstract_address(&format!("milena/{}/{}/{name}/{slot}", root.dev(), root.ino()));
     (0..NODES_MAX).map(address).collect()
 }
 
 /// The answers of all nodes that run here.
 fn ask(question: u8, timeout: Duration) -> Result<Vec<String>> {
+    ensure!(platform::HAS_ABSTRACT_SOCKETS, "`milena health` requires Linux; use `milena cluster describe` instead");
     let addresses = addresses().context("invalid health socket name; is MILENA_HEALTH_NAME too long?")?;
     let ask_one = move |mut stream: UnixStream| {
         let mut answer = String::new();

@@ -13,6 +13,7 @@ pub mod kafka;
 pub mod logins;
 pub mod maven;
 pub mod node;
+mod platform;
 pub mod ports;
 pub mod process;
 pub mod wait;

@@ -10,13 +10,11 @@ use std::{
     io,
     net::{Ipv4Addr, Shutdown, TcpListener, TcpStream},
     ops::Range,
-    os::{
-        fd::OwnedFd,
-        linux::net::SocketAddrExt as _,
-        unix::net::{SocketAddr, UnixDatagram},
-    },
+    os::fd::OwnedFd,
     sync::{Mutex, PoisonError},
 };
+
+use crate::platform::lock_ports;
 
 /// Above the ports that `milena dev --nodes N --port 0` picks, and below the kernel's ephemeral range.
 const PORTS: Range<u16> = 20_000..32_000;
@@ -61,7 +59,7 @@ pub fn reserve(count: u16) -> io::Result<u16> {
 
 /// The blocks that one process owns.
 struct Pool {
-    locks: Vec<UnixDatagram>,
+    locks: Vec<OwnedFd>,
     /// The ports of the most recently locked block that have not been handed out.
     spare: Range<u16>,
 }
@@ -101,9 +99,8 @@ impl Pool {
 }
 
 /// Locks the blocks that cover `ports`, and checks that no unrelated program uses the ports.
-fn lock(ports: Range<u16>) -> io::Result<Vec<UnixDatagram>> {
-    let bind = |block| UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("milena-test-ports-{block}"))?);
-    let locks = ports.clone().step_by(BLOCK_SIZE.into()).map(bind).collect::<io::Result<_>>()?;
+fn lock(ports: Range<u16>) -> io::Result<Vec<OwnedFd>> {
+    let locks = ports.clone().step_by(BLOCK_SIZE.into()).map(lock_ports).collect::<io::Result<_>>()?;
     probe(ports)?;
     Ok(locks)
 }
@@ -114,9 +111,12 @@ fn probe(mut ports: Range<u16>) -> io::Result<()> {
 }
 
 /// Closing is not enough: a child that another thread has just forked keeps a copy of the socket until it calls `exec`.
-/// A shutdown applies to all copies.
+/// A shutdown applies to all copies, but macOS rejects it for a listener.
 fn stop_listening(listener: TcpListener) -> io::Result<()> {
-    TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both)
+    match TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both) {
+        Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(()),
+        stopped => stopped,
+    }
 }
 
 fn unless_in_use<T>(result: io::Result<T>) -> io::Result<Option<T>> {

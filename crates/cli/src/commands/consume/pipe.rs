@@ -8,8 +8,10 @@ use std::{
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fs::{FileType, fstat},
-    io::{ioctl_fionread, retry_on_intr},
+    io::retry_on_intr,
 };
+
+use crate::platform;
 
 /// No event signals an empty pipe, and a waiting reader drains it much sooner than the shortest timer fires.
 const SPIN: Duration = Duration::from_micros(500);
@@ -22,22 +24,17 @@ pub(super) fn is_stdout() -> bool {
 /// Fails with `BrokenPipe` if the reader has closed the pipe.
 pub(super) fn check_reader() -> io::Result<()> {
     let stdout = io::stdout();
-    // Errors and hangups are reported without being requested.
-    let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
-    let is_closed = retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0;
+    // macOS reports a hangup only if some event is requested.
+    let mut watched = [PollFd::new(&stdout, PollFlags::OUT)];
+    retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))?;
+    let is_closed = watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP | PollFlags::NVAL);
     if is_closed { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
 }
 
 /// Waits until the reader has read everything. Fails with `BrokenPipe` if it closes the pipe before that.
 pub(super) async fn drained() -> io::Result<()> {
     let started = Instant::now();
-    loop {
-        // In this order, a reader that reads the rest and exits in between still counts as having read it.
-        let reader = check_reader();
-        if ioctl_fionread(io::stdout())? == 0 {
-            return Ok(());
-        }
-        reader?;
+    while !platform::is_stdout_drained(check_reader)? {
         let waited = started.elapsed();
         if waited < SPIN {
             std::thread::yield_now();
@@ -45,4 +42,5 @@ pub(super) async fn drained() -> io::Result<()> {
             tokio::time::sleep(waited.min(PAUSE_MAX)).await;
         }
     }
+    Ok(())
 }

@@ -1,7 +1,6 @@
 //! What ends `milena dev`: the usual signals, with `--ephemeral` all others, and on request the end of standard input.
 
 use std::{
-    fs,
     io::{self, Read},
     process::ExitCode,
     sync::{Arc, OnceLock},
@@ -17,6 +16,7 @@ use tokio::{
 };
 
 use super::Dev;
+use crate::platform;
 
 /// The other signals that end a process, without those of a crash: after SIGSEGV, SIGBUS, SIGILL or SIGFPE, it cannot
 /// go on.
@@ -27,18 +27,12 @@ const FATAL: &[Signal] = &[
     Signal::USR1,
     Signal::USR2,
     Signal::ALARM,
-    Signal::STKFLT,
     Signal::XCPU,
     Signal::XFSZ,
     Signal::VTALARM,
     Signal::PROF,
-    Signal::IO,
-    Signal::POWER,
     Signal::SYS,
 ];
-
-/// The real-time signals, which end a process, too.
-const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
 
 /// Waits for a reason to stop, and runs what has to end then.
 pub(super) struct Stop {
@@ -103,8 +97,8 @@ impl Stop {
 
     fn catch_unusual_signals(&self) {
         let _entered = self.runtime.enter();
-        let harmless = harmless_signals();
-        let all = FATAL.iter().map(|signal| signal.as_raw()).chain(REAL_TIME);
+        let harmless = platform::harmless_signals();
+        let all = FATAL.iter().map(|signal| signal.as_raw()).chain(platform::extra_fatal_signals());
         for number in all.filter(|number| (harmless >> (number - 1)) & 1 == 0) {
             // The C library keeps some real-time signals for itself.
             let Ok(mut caught) = signal(SignalKind::from_raw(number)) else { continue };
@@ -153,11 +147,4 @@ impl Stop {
         let code = self.asked.by.get().copied().flatten().and_then(|signal| u8::try_from(128 + signal).ok());
         code.map_or(ExitCode::SUCCESS, ExitCode::from)
     }
-}
-
-/// The signals that this process ignores or already handles, as for a profiler. The lowest bit is that of signal 1.
-fn harmless_signals() -> u128 {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let masks = status.lines().filter_map(|line| line.strip_prefix("SigIgn:").or_else(|| line.strip_prefix("SigCgt:")));
-    masks.filter_map(|mask| u128::from_str_radix(mask.trim(), 16).ok()).fold(0, |all, mask| all | mask)
 }
