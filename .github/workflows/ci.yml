@@ -36,3 +36,39 @@ jobs:
         with:
           name: test-logs
           path: target/test-logs
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    env:
+      CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_DEBUG: "0"
+      # The same selection in every step, so that each crate compiles once.
+      CARGO_TEST: cargo test --locked --no-fail-fast -p milena -p milena-server -p milena-storage
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: $CARGO_TEST --no-run --lib --test rules --test commands
+      - name: Produce and consume with milena dev
+        timeout-minutes: 5
+        run: |
+          target/debug/milena dev --ephemeral --output json >"$RUNNER_TEMP/ready" &
+          dev=$!
+          until [ -s "$RUNNER_TEMP/ready" ]; do kill -0 "$dev" && sleep 1 || exit 1; done
+          echo hello | target/debug/milena produce greetings
+          test "$(target/debug/milena consume greetings --from-beginning)" = hello
+          kill "$dev"
+          wait "$dev"
+      - name: Add the loopback addresses of the cluster tests
+        run: for host in {1..9}; do sudo ifconfig lo0 alias "127.0.1.$host"; done
+      - name: Run the unit tests and the server's tests
+        run: ulimit -n 10240 && $CARGO_TEST --lib --test rules
+      # The other command tests need Linux, or are left out to save time.
+      - name: Run the command tests
+        if: ${{ !cancelled() }}
+        run: >-
+          ulimit -n 10240 && $CARGO_TEST --test commands --
+          access:: consume:: groups:: records:: share_groups:: transactions::
+          --skip=a_share_consumer

@@ -7,6 +7,7 @@ mod arm;
 mod explore;
 mod kafka;
 mod kerberos;
+mod macos;
 mod package;
 mod podman;
 mod suite;
@@ -41,6 +42,8 @@ enum Chore {
     Package(package::Options),
     /// Cross-build milena for 64-bit ARM, and test it under QEMU
     Arm(arm::Options),
+    /// Type-check and lint the macOS build for Apple Silicon, without a Mac
+    CheckMacos,
     /// Fetch, start and stop Apache Kafka, and run its programs
     #[command(subcommand)]
     Kafka(kafka::Action),
@@ -56,6 +59,7 @@ fn main() -> Result<ExitCode> {
         Chore::Explore(options) => explore::run(&options),
         Chore::Package(options) => package::run(&options).map(|()| ExitCode::SUCCESS),
         Chore::Arm(options) => arm::run(&options).map(|()| ExitCode::SUCCESS),
+        Chore::CheckMacos => macos::check().map(|()| ExitCode::SUCCESS),
         Chore::Kafka(action) => action.run().map(ExitCode::from),
         Chore::Clusters(options) => clusters(options).map(exit_code),
         Chore::KafkaTests(options) => options.run(build_for_kafka_tests).map(exit_code),

@@ -328,8 +328,8 @@ fn conda(name: &str, package: &str) -> Result<PathBuf> {
     };
     let folder = cache::folder(name, package, |folder| {
         let _lock = cache::lock("conda")?;
-        let options = ["create", "-q", "-y", "--override-channels", "-c", "conda-forge", package, "-p"];
-        run(Command::new(micromamba).args(options).arg(folder.join("env")))
+        let options = ["create", "-q", "-y", "--override-channels", "-c", "conda-forge", "-p"];
+        run(Command::new(micromamba).args(options).arg(folder.join("env")).args(package.split(' ')))
     })?;
     Ok(folder.join("env/bin").join(name))
 }

@@ -40,6 +40,13 @@ pub(super) fn run(cx: &mut Context) -> Result<()> {
     run_binaries(cx, &[])
 }
 
+/// Runs the server's tests again, on the implementation that macOS uses.
+pub(super) fn portable(cx: &mut Context) -> Result<()> {
+    let mut commands = test_commands(cx, &[])?;
+    commands.iter_mut().for_each(|command| _ = command.env("MILENA_TEST_PORTABLE", "1"));
+    run_commands(cx, commands)
+}
+
 pub(super) fn seeds(cx: &mut Context) -> Result<()> {
     run_binaries(cx, FEW_SEEDS)
 }
@@ -91,6 +98,11 @@ fn cargo_test(target: &str) -> Command {
 }
 
 fn run_binaries(cx: &mut Context, args: &[&str]) -> Result<()> {
+    let commands = test_commands(cx, args)?;
+    run_commands(cx, commands)
+}
+
+fn test_commands(cx: &Context, args: &[&str]) -> Result<Vec<Command>> {
     let coordinator_logs = cx.coordinator_logs();
     let command = |(TestTarget { package, .. }, executable)| {
         let mut command = Command::new(executable);
@@ -98,7 +110,7 @@ fn run_binaries(cx: &mut Context, args: &[&str]) -> Result<()> {
         command.env("CARGO_PKG_NAME", &package.name).env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
         command
     };
-    run_commands(cx, builds::test_executables(cx)?.into_iter().map(command))
+    Ok(builds::test_executables(cx)?.into_iter().map(command).collect())
 }
 
 fn run_commands(cx: &mut Context, commands: impl IntoIterator<Item = Command>) -> Result<()> {

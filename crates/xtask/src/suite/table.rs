@@ -50,6 +50,7 @@ pub(super) const CHECKS: &[Check] = &[
         .reads(&[SQL_SUITE, "docs/concepts/streaming-architectures.md"]),
     check("console", Slots(2), checks::console::run).needs(&[MILENA]).uses(&[PLAYWRIGHT, CHROMIUM]),
     check("server", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST]),
+    check("portable", Slots(1), rust::portable).needs(&[TESTS]).groups(&[RUST]),
     check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).reads(&["docs/", "packaging/"]),
     check("containers", Slots(1), containers::run).needs(&[MILENA])
         .uses(&[PODMAN, DOCKER_COMPOSE, CURL, OPENSSL, TESTCONTAINERS_JAVA, TESTCONTAINERS_PYTHON, TESTCONTAINERS_GO,

@@ -24,13 +24,14 @@ impl TestTarget {
         format!("{} {}", self.package.name, self.target.option())
     }
 
-    /// The checks that run some of its tests. Only `commands`, `full-disks`, `server` and `unit` have normal priority,
-    /// so other tests must not use timeouts.
+    /// The checks that run some of its tests. Only `commands`, `full-disks`, `portable`, `server` and `unit` have
+    /// normal priority, so other tests must not use timeouts.
     pub(super) fn checks(self) -> &'static [&'static str] {
         let integration_test = self.target.is_integration_test().then_some(self.target.name.as_str());
         match (self.package.name.trim_start_matches("milena-"), integration_test) {
             ("milena", Some(_)) => &["commands", "full-disks"],
-            ("server", Some(_)) => &["server"],
+            ("server", Some(_)) => &["server", "portable"],
+            ("server", None) => &["unit", "portable"],
             ("storage", Some(_)) => &["storage"],
             ("tls", Some("chains")) => &["unit", "certificate-chains"],
             (
