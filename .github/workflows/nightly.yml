@@ -48,7 +48,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        task: [arm]
+        task: [arm, check-macos]
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
