@@ -13,7 +13,7 @@ use clap::CommandFactory as _;
 
 use crate::{
     commands::{health, server},
-    failure,
+    failure, habits,
 };
 
 mod kafka_tools;
@@ -66,7 +66,7 @@ fn is_a_program(word: &str) -> bool {
 
 /// Whether a command line that has options names no command, and does not ask for help.
 fn has_only_options(typed: &[OsString]) -> bool {
-    let first = &crate::command_first(typed.to_vec())[1];
+    let first = &crate::command_first(habits::respelled(typed))[1];
     first.as_encoded_bytes().starts_with(b"-") && !["-h", "--help", "-V", "--version"].iter().any(|it| first == it)
 }
 

@@ -119,6 +119,9 @@ pub(crate) struct Dev {
     /// Use the defaults of a container without a command
     #[arg(long, hide = true)]
     image_defaults: bool,
+    /// Whether some of the overrides come from a container's variables.
+    #[arg(skip)]
+    has_variables: bool,
     #[command(flatten)]
     output: OutputKind,
     #[command(flatten)]
@@ -264,7 +267,7 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     let mut file = Properties::default();
     config.file.iter().for_each(|(name, value)| file.set(name, value));
     remote.iter().for_each(|remote| remote.set(&mut file));
-    keep_static_quorum(&dir.path, &mut file);
+    keep_static_quorum(command, &dir.path, &mut file)?;
     // A wrong override must end the start before --secure marks the directory.
     let plain = overrides::apply(command, &mut file.clone())?;
     let secure = match command.secure {
@@ -310,12 +313,19 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
 
 /// Lets the node start on a directory that `milena server --from-env` has used for a single node. That quorum is
 /// static, so the log does not list its voter.
-fn keep_static_quorum(dir: &Path, file: &mut Properties) {
-    if quorum::last_static_voters(&OsDisk, dir).is_some_and(|voters| voters == [1])
-        && let Some(voter) = file.get("controller.quorum.bootstrap.servers").map(|address| format!("1@{address}"))
-    {
-        file.set("controller.quorum.voters", &voter);
+fn keep_static_quorum(command: &Dev, dir: &Path, file: &mut Properties) -> Result<()> {
+    let Some(voters) = quorum::last_static_voters(&OsDisk, dir) else { return Ok(()) };
+    // Without any variables, those that required authentication may have been forgotten.
+    if voters != [1] || !command.has_variables {
+        bail!(
+            "{} belongs to a node of `milena server`; start that with its config file or variables, or choose another \
+             --data-dir",
+            shown(dir)
+        );
     }
+    let controller = file.get("controller.quorum.bootstrap.servers").context("the controller has no address")?;
+    file.set("controller.quorum.voters", &format!("1@{controller}"));
+    Ok(())
 }
 
 /// Formats a new directory, and leaves a formatted one as it is.

@@ -28,7 +28,8 @@ mod translation;
 mod volumes;
 
 pub(crate) use env::{
-    config_files, in_variables, is_configured_by_image, is_from_variables, name_unused_volumes, plain_configs,
+    config_files, in_variables, is_configured_by_image, is_from_variables, log_dir_of_variables, name_unused_volumes,
+    plain_configs,
 };
 pub(crate) use file::read_config;
 pub(crate) use needs::Needs;

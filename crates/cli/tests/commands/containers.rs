@@ -568,7 +568,7 @@ fn no_other_command_of_the_image_ignores_the_variables() {
         assert!(code == 1 && said.contains(expected), "{command}: {said}");
     }
     kafka.variables.clear();
-    kafka.set("KAFKA_OPTS=-Xmx1g\nKAFKA_SERVICE_HOST=127.0.0.1\nKAFKA_NUM_PARTITIONS=3");
+    kafka.set("KAFKA_OPTS=-Xmx1g\nKAFKA_SERVICE_HOST=127.0.0.1");
     let (mut dev, log) = (kafka.command(&["milena", "dev", "--port", "0"]), File::create(kafka.path("log")).unwrap());
     kafka.node = Some(spawn(dev.stdout(Stdio::null()).stderr(log)));
     kafka.wait_until("health");

@@ -4,9 +4,14 @@
 //! image's volume. Variables apply on top of those, and options on top of variables. An explicit `dev` keeps the usual
 //! loopback address, so that upgrading the image opens no port.
 
-use std::{env, net::IpAddr, path::Path};
+use std::{
+    env,
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Error, Result, bail};
+use storage::OsDisk;
 
 use super::{DATA_DIR, Dev, overrides};
 use crate::{
@@ -20,31 +25,45 @@ pub(super) fn apply_defaults(command: &mut Dev) -> Result<()> {
     if !image::is_this() {
         return Ok(());
     }
-    command.overrides = [overrides_from_variables(command)?, command.overrides.clone()].concat();
-    let lacks_dir = command.data_dir.is_none() && !command.ephemeral;
-    if command.image_defaults {
-        if command.nodes == 1 && command.port != 0 {
-            command.advertised.get_or_insert(format!("localhost:{}", command.port));
-        }
-        if lacks_dir {
-            check_volume()?;
-            command.data_dir = Some(DATA.into());
-        }
-    } else if image::is_container_command() {
-        if command.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback()) {
-            note!(
-                "warning: only this container can reach a node on {}; to use published ports, remove `dev` from the \
-                 container's command and keep its options",
-                command.host
-            );
-        }
-        // Earlier images created a second cluster below the volume's. One that exists stays in use.
-        let is_in_volume = env::current_dir().is_ok_and(|dir| dir == Path::new(DATA)) && !Path::new(DATA_DIR).exists();
-        if lacks_dir && is_in_volume && command.nodes == 1 && !command.restore {
-            command.data_dir = Some(DATA.into());
-        }
+    let from_variables = overrides_from_variables(command)?;
+    command.has_variables = !from_variables.is_empty();
+    command.overrides.splice(..0, from_variables);
+    if command.data_dir.is_none() && !command.ephemeral {
+        command.data_dir = data_dir(command)?;
+    }
+    let is_loopback = command.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    if command.image_defaults && command.nodes == 1 && command.port != 0 {
+        command.advertised.get_or_insert(format!("localhost:{}", command.port));
+    } else if !command.image_defaults && is_loopback && image::is_container_command() {
+        let is_in_subdirectory = command.data_dir.is_none() && !command.ephemeral;
+        note!(
+            "warning: only this container can reach a node on {}; to use published ports, {}",
+            command.host,
+            match is_in_subdirectory {
+                true => format!("replace `dev` in the container's command with `--data-dir {DATA_DIR}`"),
+                false => "remove `dev` from the container's command".to_owned(),
+            }
+        );
     }
     Ok(())
+}
+
+/// The directory for a node without `--data-dir`, unless it is the usual one.
+fn data_dir(command: &Dev) -> Result<Option<PathBuf>> {
+    // Adding an option must not move the data.
+    if command.has_variables {
+        return Ok(server::log_dir_of_variables().map(PathBuf::from));
+    }
+    if command.image_defaults {
+        check_volume()?;
+        return Ok(Some(DATA.into()));
+    }
+    // An explicit `dev` continues a cluster of the default command, unless it needs or already has one of its own.
+    let volume = Path::new(DATA);
+    let is_plain = command.nodes == 1 && command.remote.is_none() && !command.secure;
+    let has_cluster = volume.join("meta.properties").exists() && quorum::last_static_voters(&OsDisk, volume).is_none();
+    let is_in_volume = image::is_container_command() && env::current_dir().is_ok_and(|dir| dir == volume);
+    Ok((is_plain && has_cluster && is_in_volume && !Path::new(DATA_DIR).exists()).then(|| volume.into()))
 }
 
 /// Fails if the container has configuration that only `milena server` can follow.

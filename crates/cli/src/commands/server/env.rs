@@ -74,6 +74,11 @@ pub(crate) fn plain_configs() -> Vec<(String, Option<(String, String)>)> {
     variables().into_iter().map(with_config).collect()
 }
 
+/// Where a node that runs from the variables keeps its data. That depends on the container's volumes.
+pub(crate) fn log_dir_of_variables() -> Option<String> {
+    translation::translate(&environment().0, Options::default(), &ThisMachine::new()).configs.remove("log.dirs")
+}
+
 /// Warns if a container without variables keeps its data in `dir`, although it has a volume elsewhere.
 pub(crate) fn name_unused_volumes(dir: &str) {
     let machine = ThisMachine::new();

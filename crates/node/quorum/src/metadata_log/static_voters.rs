@@ -38,7 +38,7 @@ pub fn check_voters(disk: &dyn Disk, config: &ServerConfig) -> Result<(), LoadEr
 #[must_use]
 pub fn last_static_voters(disk: &dyn Disk, metadata_log_dir: &Path) -> Option<Vec<i32>> {
     let file = metadata_log_dir.join(format!("{CLUSTER_METADATA}-0")).join(QUORUM_STATE_FILE);
-    ElectionState::static_voters(&read(disk, &file, QUORUM_STATE_BYTES_MAX).ok()?)
+    ElectionState::static_voters(&read(disk, &file, QUORUM_STATE_BYTES_MAX).ok()?).filter(|voters| !voters.is_empty())
 }
 
 /// How the static voters compare with those of the last start.

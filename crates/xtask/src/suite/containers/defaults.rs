@@ -30,6 +30,8 @@ pub(super) fn options(host: &Host) -> Result<()> {
     ensure!(status == 403, "the default console responded with {status}");
     node.stop()?;
 
+    // A variable, and its removal, must leave the data in use.
+    start(host, "-e KAFKA_NUM_PARTITIONS=3", "")?.stop()?;
     let hint = format!("--anonymous {}", word_after(&page, "--anonymous ")?);
     let node = start(host, "", &format!("{hint} --topic users:3"))?;
     host.check_console_shows_records()?;
@@ -43,7 +45,7 @@ pub(super) fn options(host: &Host) -> Result<()> {
 }
 
 pub(super) fn variables(host: &Host) -> Result<()> {
-    let variable = "-e KAFKA_NUM_PARTITIONS=3";
+    let variable = "-e KAFKA_NUM_PARTITIONS=3 -v kafka:/var/lib/kafka/data";
     let node = start(host, variable, "")?;
     host.produce()?;
     ensure!(host.podman.get("http://localhost:8081/").is_err(), "a variable alone has opened the console");
@@ -66,9 +68,13 @@ pub(super) fn variables(host: &Host) -> Result<()> {
     host.milena("produce new --partition 2", "exists only with the variable\n")?;
     node.stop()?;
 
-    let secured = format!("docker run -e KAFKA_SASL_ENABLED_MECHANISMS=PLAIN {IMAGE} --anonymous pages");
-    let error = host.podman.shell(&format!("! timeout 300 {secured} 2>&1"))?;
-    ensure!(error.contains("would ignore KAFKA_SASL_ENABLED_MECHANISMS"), "{error}");
+    for (options, command, expected) in [
+        ("-e KAFKA_SASL_ENABLED_MECHANISMS=PLAIN", "--anonymous pages", "would ignore KAFKA_SASL_ENABLED_MECHANISMS"),
+        ("-v kafka:/var/lib/milena", "", "belongs to a node of `milena server`"),
+    ] {
+        let error = host.podman.shell(&format!("! timeout 300 docker run {options} {IMAGE} {command} 2>&1"))?;
+        ensure!(error.contains(expected), "{options}: {error}");
+    }
     Ok(())
 }
 
@@ -83,10 +89,12 @@ pub(super) fn explicit_dev(host: &Host) -> Result<()> {
     let log = node.stop()?;
     ensure!(log.contains("warning: only this container can reach"), "{log}");
 
-    // What an explicit `dev` of an earlier image has left.
-    start(host, "", "dev --data-dir milena-data --topic older")?.stop()?;
+    // This needs a cluster of its own, which then stays in use.
+    let node = start(host, "", "dev --remote ./archive")?;
+    node.exec(&["milena", "topic", "create", "older", "--timeout", "2m"])?;
+    node.stop()?;
     let node = start(host, "", "dev")?;
-    ensure!(!topics(&node)?.contains("orders"), "`dev` has abandoned ./milena-data");
+    ensure!(topics(&node)? == "older\n", "`dev` has abandoned ./milena-data");
     node.stop().map(drop)
 }
 
@@ -95,7 +103,8 @@ pub(super) fn other_commands(host: &Host) -> Result<()> {
     for (command, expected) in [
         ("--version", "milena "),
         ("--help", "Usage: milena"),
-        ("-b localhost:9092 --timeout 2m consume orders --output json", "espresso"),
+        ("-b localhost:9092 --timeout 2m consume orders", "espresso"),
+        ("--brokers localhost:9092 topic list", "orders"),
     ] {
         host.produce()?;
         let output = host.podman.shell(&format!("docker run --network host {IMAGE} {command}"))?;
