@@ -17,8 +17,9 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
-      # The tests mount file systems, create namespaces, and need killed processes to be reaped.
-      options: --privileged --init
+      # The tests mount file systems, create namespaces, and need killed processes to be reaped. Podman cannot keep its
+      # storage on the container's overlay file system.
+      options: --privileged --init --volume /tmp
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6

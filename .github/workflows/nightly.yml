@@ -29,8 +29,9 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
-      # The tests mount file systems, create namespaces, and need killed processes to be reaped.
-      options: --privileged --init
+      # The tests mount file systems, create namespaces, and need killed processes to be reaped. Podman cannot keep its
+      # storage on the container's overlay file system.
+      options: --privileged --init --volume /tmp
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
@@ -52,7 +53,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --volume /tmp
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6

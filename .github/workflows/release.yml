@@ -32,8 +32,9 @@ jobs:
     container:
       # This image determines the oldest glibc that the packages support.
       image: rust:1.95-bookworm
-      # The tests mount file systems, create namespaces, and need killed processes to be reaped.
-      options: --privileged --init
+      # The tests mount file systems, create namespaces, and need killed processes to be reaped. Podman cannot keep its
+      # storage on the container's overlay file system.
+      options: --privileged --init --volume /tmp
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
@@ -76,7 +77,7 @@ jobs:
     runs-on: ubuntu-24.04-arm
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --volume /tmp
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
@@ -124,7 +125,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --volume /tmp
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v6

@@ -10,6 +10,11 @@ runs:
         apt-get update
         apt-get install --yes --no-install-recommends openjdk-17-jdk-headless maven \
           python3-dev python3-pip python3-venv libclang-dev libkrb5-dev pkg-config fuse3 iproute2
+    # Ubuntu restricts the user namespaces that rootless Podman needs. Only a privileged job can change that.
+    - shell: bash
+      run: |
+        setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+        if [ -w $setting ]; then echo 0 > $setting; fi
     # The checkout belongs to the runner's user, but the job runs as root.
     - shell: bash
       run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -50,11 +50,11 @@ impl Podman {
     /// # Errors
     /// A [`Skip`] if this machine cannot run containers.
     pub(crate) fn start(directory: &Path) -> Result<Self> {
-        check_machine()?;
-        PODMAN.install()?;
-        CURL.install()?;
         let programs = directory.join("bin");
         fs::create_dir_all(&programs)?;
+        check_machine(directory)?;
+        PODMAN.install()?;
+        CURL.install()?;
         symlink(root().join(SCRIPTS).join("docker.sh"), programs.join("docker"))?;
         symlink(DOCKER_COMPOSE.install()?, programs.join("docker-compose"))?;
         let inherited = env::var_os("PATH").unwrap_or_default();
@@ -137,7 +137,7 @@ impl Drop for Podman {
 }
 
 /// Fails with a [`Skip`] if the kernel, or a container around this process, would not let Podman work.
-fn check_machine() -> Result<()> {
+fn check_machine(directory: &Path) -> Result<()> {
     let as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"];
     let unprivileged = |command: &[&str]| succeeds("unshare", &[&NAMESPACES[..], &as_nobody, command].concat());
     let overlay = "mount -t tmpfs tmpfs /mnt; cd /mnt; mkdir a b c; mount -t overlay overlay -o lowerdir=a:b c";
@@ -147,6 +147,8 @@ fn check_machine() -> Result<()> {
         "unprivileged user namespaces with overlay mounts"
     } else if !unprivileged(&["test", "-w", "/dev/net/tun"]) {
         "unprivileged access to /dev/net/tun"
+    } else if output(Command::new("stat").args(["--file-system", "--format=%T"]).arg(directory))? == "overlayfs\n" {
+        "a temporary directory outside an overlay file system"
     } else {
         return Ok(());
     };
