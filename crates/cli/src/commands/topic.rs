@@ -66,7 +66,7 @@ enum Action {
         /// A config for the topics; may be repeated
         #[arg(short, long = "config", alias = "set", value_name = "NAME=VALUE")]
         configs: Vec<Assignment>,
-        /// Do not fail if a topic already exists
+        /// Do not fail if a topic already exists, and report how it differs
         #[arg(long)]
         if_not_exists: bool,
         /// Validate the request without creating the topics
@@ -105,7 +105,7 @@ enum Action {
     Alter {
         /// The topic name
         name: String,
-        /// The new number of partitions, which must be higher than the current one
+        /// The new number of partitions, which cannot be lower than the current one
         #[arg(short, long, value_name = "N")]
         partitions: Option<i32>,
         /// Set a config to a value; may be repeated

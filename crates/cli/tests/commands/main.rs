@@ -44,6 +44,7 @@ mod nodes;
 mod operating;
 mod produce;
 mod profiles;
+mod provisioning;
 mod quotas;
 mod records;
 mod remedies;

@@ -18,6 +18,7 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
+mod differences;
 pub mod discard_lost;
 pub mod elect;
 mod guard;
@@ -29,6 +30,7 @@ pub use alter::{AlterPlan, Altered};
 pub use create::{CreatePlan, Creation, Outcome, creation_summary};
 pub use delete::{DeleteTopicsPlan, InternalTopic, SCHEMAS_LOST};
 pub use describe::{PartitionDescription, TopicDescription, describe, describe_briefly};
+pub use differences::Difference;
 pub use guard::TopicGuard;
 pub use select::select_one;
 

@@ -89,7 +89,7 @@ pub(super) async fn ensure(admin: &Admin, topics: &[NewTopic]) -> Result<()> {
     let plan = CreatePlan { topics: topics.to_vec(), if_not_exists: true };
     let created = plan.apply(admin, &Unattended).await?.into_result()?;
     for (wanted, creation) in topics.iter().zip(&created.items) {
-        if matches!(creation.outcome, Outcome::Existed) {
+        if matches!(creation.outcome, Outcome::Existed { .. }) {
             adapt(admin, wanted).await?;
         }
     }

@@ -7,7 +7,7 @@ use client::{
     admin::{AdminError, ConfigChange, ConfigResource, ResourceType},
 };
 use metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use protocol::sorted::SortedSet;
+use protocol::{ErrorCode, sorted::SortedSet};
 use serde_json::{Value, json};
 use tools_common::{
     Change, Error, Fingerprint, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson,
@@ -24,6 +24,8 @@ use crate::{
 pub struct AlterPlan {
     name: String,
     partitions: Option<i32>,
+    /// The requested number of partitions instead of `partitions`, if the topic already has it.
+    kept_partitions: Option<i32>,
     /// Part of the baseline, if the count is to change.
     old_partitions: Option<usize>,
     configs: config::AlterPlan,
@@ -35,6 +37,8 @@ pub struct AlterPlan {
 pub struct Altered {
     /// The new number of partitions.
     pub partitions: Option<i32>,
+    /// The requested number of partitions instead of `partitions`, if the topic already had it.
+    kept_partitions: Option<i32>,
     pub configs: config::Altered,
 }
 
@@ -47,12 +51,16 @@ impl AlterPlan {
     ) -> Result<Self, Error> {
         let operations = [partitions.map(|_| Operation::Alter), changes.first().map(|_| Operation::AlterConfigs)];
         let acls = operations.into_iter().flatten().map(|it| RequiredAcl::topic(it, name)).collect::<Vec<_>>();
-        if let Some(count) = partitions {
-            check_partitions(admin, name, count).await.about(Resource::topic(name)).requires(acls.clone())?;
-        }
+        let is_increase = match partitions {
+            Some(count) => {
+                check_partitions(admin, name, count).await.about(Resource::topic(name)).requires(acls.clone())?
+            }
+            None => false,
+        };
+        let (partitions, kept_partitions) = if is_increase { (partitions, None) } else { (None, partitions) };
         let resource = ConfigResource { kind: ResourceType::Topic, name: name.to_owned() };
         let configs = config::AlterPlan::unvalidated(admin, resource, changes).await;
-        Ok(Self { name: name.to_owned(), partitions, old_partitions: None, configs, acls })
+        Ok(Self { name: name.to_owned(), partitions, kept_partitions, old_partitions: None, configs, acls })
     }
 
     /// `None` if the retention policy does not become stricter.
@@ -86,7 +94,7 @@ impl AlterPlan {
             };
             added.map_err(|error| Error::request(format!("topic '{name}'{done}"), error))?;
         }
-        Ok(Altered { partitions: self.partitions, configs })
+        Ok(Altered { partitions: self.partitions, kept_partitions: self.kept_partitions, configs })
     }
 
     /// See [`config::AlterPlan::verify`].
@@ -125,12 +133,24 @@ impl Plan for AlterPlan {
     }
 }
 
+/// Returns `false` if the topic already has this many partitions.
+///
 /// Runs before any config changes: a rejected partition count must not leave half of the change applied.
-async fn check_partitions(admin: &Admin, name: &str, count: i32) -> Result<(), Error> {
+async fn check_partitions(admin: &Admin, name: &str, count: i32) -> Result<bool, Error> {
+    let validation = admin.create_partitions(name, count, true).await;
+    // A lower count gets the same error code, so only the message, which is Apache Kafka's, tells them apart. A
+    // broker's metadata would not do: it may lag behind the previous command of a script.
+    if let Err(AdminError::Refused(refusal)) = &validation
+        && refusal.code == ErrorCode::INVALID_PARTITIONS
+        && refusal.message.contains(&format!("already has {count} partition"))
+    {
+        return Ok(false);
+    }
     if let Some((state, users)) = coordinator_state(admin, name).await? {
         return Err(TopicGuard::RepartitionsCoordinator { state, users }.into());
     }
-    Ok(admin.create_partitions(name, count, true).await?)
+    validation?;
+    Ok(true)
 }
 
 /// What coordinators keep in a topic, and of whom; `None` if they keep nothing there. The number of partitions
@@ -154,15 +174,25 @@ impl Altered {
     /// What has changed, as lines of text.
     #[must_use]
     pub fn summary(&self) -> Vec<String> {
-        let partitions = self.partitions.map(|count| human::counted(i64::from(count), "partition"));
-        self.configs.summary_of(&self.configs.resource.name, partitions)
+        let (name, counted) = (&self.configs.resource.name, |count: i32| human::counted(i64::from(count), "partition"));
+        let mut lines = Vec::new();
+        lines.extend(self.kept_partitions.map(|count| format!("{name} already has {}", counted(count))));
+        if self.has_changes() {
+            lines.extend(self.configs.summary_of(name, self.partitions.map(counted)));
+        }
+        lines
+    }
+
+    fn has_changes(&self) -> bool {
+        self.partitions.is_some() || !self.configs.changes.is_empty()
     }
 }
 
 impl ToJson for Altered {
     fn to_json(&self) -> Value {
-        let Self { partitions, configs } = self;
-        let json = json!({ "name": configs.resource.name, "changed": !configs.dry_run, "partitions": partitions });
+        let (configs, partitions) = (&self.configs, self.partitions.or(self.kept_partitions));
+        let changed = self.has_changes() && !configs.dry_run;
+        let json = json!({ "name": configs.resource.name, "changed": changed, "partitions": partitions });
         configs.with_retention(json)
     }
 }

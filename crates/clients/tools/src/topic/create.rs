@@ -13,6 +13,7 @@ use tools_common::{
     Value as PlanValue, human,
 };
 
+use super::differences::{self, Difference};
 use crate::{config::min_racks, tiered_storage};
 
 /// The topics to create. The controller has the guards, and a dry run asks it.
@@ -38,7 +39,10 @@ pub enum Outcome {
         dry_run: bool,
         note: Option<&'static str>,
     },
-    Existed,
+    /// `differences` is `None` if the topic could not be described.
+    Existed {
+        differences: Option<Vec<Difference>>,
+    },
     Refused,
 }
 
@@ -79,7 +83,8 @@ impl CreatePlan {
                 Err(AdminError::Refused(refusal))
                     if self.if_not_exists && refusal.code == ErrorCode::TOPIC_ALREADY_EXISTS =>
                 {
-                    Outcome::Existed
+                    // Creating a topic does not require the permission to describe it.
+                    Outcome::Existed { differences: Box::pin(differences::find(admin, &new)).await.ok() }
                 }
                 Err(error @ AdminError::Refused(_)) => {
                     refused.push(failed(error).about(Resource::topic(&new.name)));
@@ -125,7 +130,14 @@ pub fn creation_summary(creations: &[Creation]) -> Vec<String> {
                 lines.push(format!("{verb} {name}{colon}{}", what.join(", ")));
                 first_note = first_note.or(*note);
             }
-            Outcome::Existed => lines.push(format!("{name} already exists")),
+            Outcome::Existed { differences } => lines.push(match differences.as_deref() {
+                Some([]) => format!("{name} already exists"),
+                Some(differences) => {
+                    let differences: Vec<_> = differences.iter().map(Difference::to_string).collect();
+                    format!("{name} already exists, and was not changed: {}", differences.join("; "))
+                }
+                None => format!("{name} already exists, but could not be described to compare its settings"),
+            }),
             Outcome::Refused => {}
         }
     }
@@ -135,6 +147,10 @@ pub fn creation_summary(creations: &[Creation]) -> Vec<String> {
 
 impl ToJson for Creation {
     fn to_json(&self) -> Value {
+        if let Outcome::Existed { differences } = &self.outcome {
+            let differences = differences.as_ref().map(|all| all.iter().map(Difference::to_json).collect::<Vec<_>>());
+            return json!({ "name": self.name, "created": false, "differences": differences });
+        }
         let Outcome::Accepted { topic, dry_run, .. } = &self.outcome else {
             return json!({ "name": self.name, "created": false });
         };
