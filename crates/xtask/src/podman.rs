@@ -25,7 +25,7 @@ use conformance::{
 };
 use testkit::process::{self, succeeds};
 
-pub(crate) use self::load::Load;
+pub(crate) use self::load::{Load, Written};
 use crate::root;
 
 /// The limit of each command and wait. It only ends a test that hangs.
