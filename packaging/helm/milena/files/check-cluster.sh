@@ -1,0 +1,40 @@
+# shellcheck shell=bash
+# Fails if a running cluster cannot safely take the new values. The arguments are for `milena cluster wait`.
+set -euo pipefail
+
+reject() {
+    echo "error: $1" >&2
+    exit 1
+}
+
+# Argo CD runs the same hooks for an installation as for an upgrade, so only DNS can tell them apart. Any other failure
+# to resolve the name proves nothing.
+lookup=$(timeout 30 bash -c ": </dev/tcp/$SERVICE/9404" 2>&1) || true
+if [[ $lookup == *'Name or service not known'* || $lookup == *'No address associated'* ]]; then
+    echo "$SERVICE has no pods, so there is no cluster to check"
+    exit 0
+fi
+
+milena cluster wait "$@" ||
+    reject 'the cluster is unhealthy or unreachable, so a restart is unsafe; for a repair, set checks.cluster=false'
+
+# The image has no JSON parser. This prints the lines of a top-level key, and relies on the output's indentation.
+description=$(milena cluster describe --output json --timeout 1m)
+section() {
+    sed -n "/^  \"$1\":/,/^  []}]/p" <<<"$description"
+}
+
+grep -q "^  \"cluster_id\": \"$CLUSTER_ID\"" <<<"$description" ||
+    reject "clusterId is not the ID of the running cluster"
+
+voters=$(section quorum | sed -n '/^    "voters":/,/^    ]/s/^        "id": \([0-9]*\).*/\1/p' | sort -n | tr '\n' ' ')
+[[ $voters == "$CONTROLLER_IDS " ]] ||
+    reject "the controllers are fixed at installation: they are nodes ${voters% }, but the values give $CONTROLLER_IDS"
+
+ids=$(section brokers | sed -n 's/^      "id": \([0-9]*\).*/\1/p')
+[[ $ids ]] || reject 'the cluster lists no brokers'
+for id in $ids; do
+    ((id >= BROKERS)) || continue
+    section brokers | sed -n "/^      \"id\": $id,/,/^    }/p" | grep '^      "drained": true' >/dev/null ||
+        reject "broker $id is not drained; run \`milena cluster drain $id\`, or \`cluster remove\` if its pod is gone"
+done

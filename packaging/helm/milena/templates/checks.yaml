@@ -1,0 +1,43 @@
+{{- $sets := include "milena.sets" . | fromJsonArray }}
+{{- $check := dict "root" . "hook" "pre-install,pre-upgrade" "retries" 0 }}
+
+{{- define "milena.checkConfigEnv" -}}
+- {name: POD, value: {{ .set.name }}-{{ .set.firstId }}}
+- {name: KAFKA_NODE_ID, value: {{ quote .set.firstId }}}
+{{ include "milena.nodeEnv" . }}
+{{- end }}
+
+{{- if .Values.checks.config }}
+{{- range $set := $sets }}
+{{- $job := dict "name" (print $set.name "-check-config") "weight" 0 "set" $set "isNode" true }}
+{{- $start := include "milena.script" (dict "root" $ "file" "start.sh") }}
+{{- $_ := set $job "command" (print $start "\n- server\n- --from-env\n- --check") }}
+{{- $_ := set $job "env" (include "milena.checkConfigEnv" (dict "root" $ "set" $set)) }}
+{{- $_ := set $job "volumes" "- {name: data, emptyDir: {}}" }}
+---
+{{ include "milena.job" (merge $job $check) }}
+{{- end }}
+{{- end }}
+
+{{- define "milena.checkClusterCommand" -}}
+{{ include "milena.script" (dict "root" . "file" "check-cluster.sh") }}
+- --timeout={{ int .Values.checks.timeoutSeconds }}s
+{{- range .Values.checks.ignore }}
+- --ignore={{ . }}
+{{- end }}
+{{- end }}
+
+{{- define "milena.checkClusterEnv" -}}
+- {name: SERVICE, value: "{{ .Release.Name }}.$(NAMESPACE).svc"}
+- {name: CLUSTER_ID, value: {{ quote .Values.clusterId }}}
+- {name: CONTROLLER_IDS, value: {{ include "milena.controllerIds" . | quote }}}
+- {name: BROKERS, value: {{ quote .Values.brokers.replicas }}}
+{{- end }}
+
+{{- if .Values.checks.cluster }}
+{{- $job := dict "name" (print .Release.Name "-check-cluster") "weight" 1 "set" (first $sets) }}
+{{- $_ := set $job "command" (include "milena.checkClusterCommand" .) }}
+{{- $_ := set $job "env" (include "milena.checkClusterEnv" .) }}
+---
+{{ include "milena.job" (merge $job $check) }}
+{{- end }}

@@ -1,0 +1,45 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "milena.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector: {{- include "milena.nodeSelector" . | nindent 4 }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "milena.labels" . | nindent 4 }}
+spec:
+  podSelector: {{- include "milena.nodeSelector" . | nindent 4 }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {{- include "milena.nodeSelector" . | nindent 12 }}
+        - podSelector:
+            matchLabels: {app: {{ .Release.Name }}-job}
+    - ports:
+        - port: 9092
+        - port: 9404
+        {{- if .Values.external.type }}
+        - port: 9094
+        {{- end }}
+        {{- if .Values.web.enabled }}
+        - port: 8081
+        {{- end }}
+      {{- with .Values.networkPolicy.clients }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
+{{- if .Values.serviceAccount.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "milena.labels" . | nindent 4 }}
+  annotations: {{- toYaml .Values.serviceAccount.annotations | nindent 4 }}
+{{- end }}

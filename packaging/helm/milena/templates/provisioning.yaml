@@ -1,0 +1,39 @@
+{{- /* The controller copies these to the cluster's defaults once, and then ignores the nodes' own values. */ -}}
+{{- $defaults := pick (default dict .Values.config) "min.insync.replicas" "milena.min.insync.racks" }}
+
+{{- define "milena.provisioningScript" -}}
+# The dry run succeeds once a controller is active and enough brokers have joined.
+until milena topic create milena-provisioning --replication-factor {{ include "milena.replicationFactor" .root }} \
+    --dry-run --if-not-exists; do
+    sleep 5
+done
+{{- range $name, $value := .defaults }}
+milena config alter broker default --set {{ $name }}={{ int $value }}
+{{- end }}
+{{- range $index, $user := .root.Values.auth.users }}
+milena user add {{ $user.name }} </etc/milena/users/{{ $index }}
+{{- end }}
+{{ .root.Values.provisioning }}
+{{- end }}
+
+{{- define "milena.passwords" -}}
+- name: users
+  projected:
+    sources:
+      {{- range $index, $user := .Values.auth.users }}
+      - secret: {name: {{ quote $user.secretName }}, items: [{key: {{ quote $user.key }}, path: {{ quote $index }}}]}
+      {{- end }}
+{{- end }}
+
+{{- if or .Values.provisioning .Values.auth.users $defaults }}
+{{- $job := dict "root" . "name" (print .Release.Name "-provisioning") "hook" "post-install,post-upgrade" }}
+{{- /* A command can fail while the pods restart. */}}
+{{- $job = merge $job (dict "weight" 0 "retries" 3 "set" (include "milena.sets" . | fromJsonArray | first)) }}
+{{- $script := include "milena.provisioningScript" (dict "root" . "defaults" $defaults) }}
+{{- $_ := set $job "command" (list "bash" "-euo" "pipefail" "-c" (include "milena.literal" $script) | toYaml) }}
+{{- if .Values.auth.users }}
+{{- $_ := set $job "mounts" "- {name: users, mountPath: /etc/milena/users, readOnly: true}" }}
+{{- $_ := set $job "volumes" (include "milena.passwords" .) }}
+{{- end }}
+{{ include "milena.job" $job }}
+{{- end }}
