@@ -4,6 +4,7 @@
 //! third-party software is in `conformance` and `testkit`.
 
 mod arm;
+mod chart;
 mod explore;
 mod kafka;
 mod kerberos;
@@ -48,6 +49,8 @@ enum Chore {
     #[command(subcommand)]
     Kafka(kafka::Action),
     Clusters(clusters::Options),
+    /// Test the Helm chart on a Kubernetes control plane, with pods that Podman runs
+    Chart(chart::Options),
     KafkaTests(kafka_tests::Options),
     /// Send the same requests to two brokers and show where their responses differ
     Transcript(transcript::Options),
@@ -62,6 +65,7 @@ fn main() -> Result<ExitCode> {
         Chore::CheckMacos => macos::check().map(|()| ExitCode::SUCCESS),
         Chore::Kafka(action) => action.run().map(ExitCode::from),
         Chore::Clusters(options) => clusters(options).map(exit_code),
+        Chore::Chart(options) => chart::run(options).map(exit_code),
         Chore::KafkaTests(options) => options.run(build_for_kafka_tests).map(exit_code),
         Chore::Transcript(options) => transcript::run(&options),
     }

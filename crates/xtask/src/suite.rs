@@ -6,6 +6,7 @@
 
 mod builds;
 mod changes;
+mod chart;
 mod containers;
 mod lints;
 mod packages;

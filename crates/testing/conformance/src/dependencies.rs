@@ -158,6 +158,12 @@ pub const TESTCONTAINERS_NODE: Dependency =
 pub const ARM_TOOLS: Dependency =
     Dependency::new("arm-tools", Source::Debian(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"]));
 
+pub const HELM: Dependency = Dependency::new("helm", Source::Conda("kubernetes-helm=4.2.0"));
+pub const KUBECTL: Dependency = Dependency::new("kubectl", Source::Conda("kubernetes-client=1.34.3"));
+/// `kube-controller-manager` is in the same directory.
+pub const KUBE_APISERVER: Dependency = Dependency::new("kube-apiserver", Source::Conda("kubernetes-server=1.34.3"));
+pub const ETCD: Dependency = Dependency::new("etcd", Source::Conda("etcd=3.4.16"));
+
 pub const ACTIONLINT: Dependency = Dependency::new("actionlint", Source::Conda("actionlint=1.7.12"));
 pub const CARGO_DENY: Dependency = Dependency::new("cargo-deny", Source::Conda("cargo-deny=0.19.0"));
 /// Debian 12 ships it only with the server, and conda-forge's `prometheus` lacks it.

@@ -205,7 +205,7 @@ pub(super) mod tests {
 
         let (all, wire) = (Plan::new(&options(""), None).unwrap(), plan_for("crates/pure/wire/src/lib.rs"));
         let unaffected: Vec<_> = all.checks.difference(&wire.checks).collect();
-        assert_eq!(unaffected, ["alerts", "dependencies", "scripts", "workflows"]);
+        assert_eq!(unaffected, ["alerts", "chart", "dependencies", "scripts", "workflows"]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use conformance::clusters::Scenario;
 use conformance::dependencies::*;
 
 use super::scheduler::Load::{self, Background, Build, Last, Slots};
-use super::{builds, changes::Changes, containers, lints, packages, rust, scripts};
+use super::{builds, changes::Changes, chart, containers, lints, packages, rust, scripts};
 
 const MILENA: &str = "build";
 const TESTS: &str = "build-tests";
@@ -105,6 +105,8 @@ pub(super) const CHECKS: &[Check] = &[
         .uses(&[PYTHON_CLIENTS, REGISTRY_PYTHON, REGISTRY_NODE, REGISTRY_GO, SHELLCHECK])
         .reads(&["*.bash", "*.go", "*go.mod", "*.js", "*.cjs", "*.mjs", "*.py", "*.sh", "*.ts", "*.cts", "*.mts", "packaging/"]),
     check("alerts", Slots(1), lints::alerts).uses(&[PROMTOOL]).reads(&["packaging/prometheus/"]),
+    check("chart", Slots(1), chart::run).uses(&[HELM])
+        .reads(&["packaging/helm/", "packaging/kubernetes.yaml", "packaging/prometheus/"]),
     check("dependencies", Slots(1), lints::dependencies).uses(&[CARGO_DENY]).reads(&["*.toml"]),
 
     check("default-features", Background, builds::default_features).builds_tests_of(&["milena"]),

@@ -1,0 +1,164 @@
+//! The scenarios with TLS and SCRAM.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{
+    CHART,
+    api::items,
+    namespace::{Namespace, milena, step},
+};
+use crate::{podman::Load, root};
+
+/// Every secret contains this word, which must appear in no log or specification.
+const SECRET: &str = "xyzzy";
+
+/// Creates the Secrets of the production example, and the clients' configuration files.
+pub(super) fn create_secrets(ns: &Namespace<'_>) -> Result<()> {
+    let names = ["milena", "*.milena", "*.milena-controller", "milena-web"].map(|name| ns.service(name));
+    let names = names.join(",DNS:");
+    ns.shell(&format!(
+        "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
+         $new -subj /CN=ca -keyout ca.key -out ca.crt
+         $new -subj /CN=milena -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \
+           -addext 'subjectAltName=DNS:{names},DNS:*.example.com'
+         kubectl create secret generic milena-tls --from-file tls.crt --from-file tls.key --from-file ca.crt
+         kubectl create secret generic milena-secrets --from-literal app-password=app-{SECRET} \
+           --from-literal admin-password=admin-{SECRET} --from-literal session-key={}",
+        SECRET.repeat(8)
+    ))?;
+    let write =
+        |file: &str, text: &str| fs::write(ns.directory().join(file), format!("ssl.ca.location=ca.crt\n{text}"));
+    write("tls.properties", "security.protocol=SSL\n")?;
+    for user in ["app", "admin"] {
+        let sasl = "security.protocol=SASL_SSL\nsasl.mechanisms=SCRAM-SHA-512";
+        write(
+            &format!("{user}.properties"),
+            &format!("{sasl}\nsasl.username={user}\nsasl.password={user}-{SECRET}\n"),
+        )?;
+    }
+    Ok(())
+}
+
+/// Helm's options for an example, with an administrator as a second user.
+fn values(example: &str) -> String {
+    let users = json!([
+        {"name": "app", "secretName": "milena-secrets", "key": "app-password"},
+        {"name": "admin", "secretName": "milena-secrets", "key": "admin-password", "superUser": true},
+    ]);
+    format!("-f {:?} --set-json 'auth.users={users}'", root().join(CHART).join("examples").join(example))
+}
+
+pub(super) fn production(ns: &Namespace<'_>) -> Result<()> {
+    create_secrets(ns)?;
+    let values = values("production.yaml");
+    step("a misspelled config fails before anything is deployed");
+    ns.helm_is_rejected("install", &format!(r"{values} --set 'config.num\.partitons=6'"), "KAFKA_NUM_PARTITONS")?;
+
+    step("install, and connect from inside and outside");
+    ns.helm("upgrade --install", &values)?;
+    let pods = ns.wait_for_rollout(3)?;
+    check_access(ns)?;
+    let admin = || ns.client("kafka-0.example.com:9094,kafka-1.example.com:9094", Some("admin.properties"));
+    let load = Load::start(&admin)?;
+
+    step("upgrade under load, and provision again");
+    let values = format!(r"{values} --set 'config.num\.partitions=4'");
+    ns.helm("upgrade", &values)?;
+    ensure!(ns.last_job_log()?.contains("orders already exists"), "the provisioning did not run again");
+    ns.wait_for_restart(&pods)?;
+    for (name, value) in [("num.partitions", "4"), ("message.max.bytes", "20971520")] {
+        let config = milena(admin(), &format!("config describe broker 0 {name} -o json"))?;
+        ensure!(config.contains(&format!("\"{value}\"")), "{name} is not {value}: {config}");
+    }
+
+    step("an upgrade is rejected while a pod is down, or if it changes the quorum");
+    ns.take_down("milena-0")?;
+    let change = format!(r"{values} --set checks.config=false --set 'config.num\.partitions=5'");
+    ns.helm_is_rejected("upgrade", &format!("{change} --set checks.timeoutSeconds=5"), "a restart is unsafe")?;
+    ns.bring_back();
+    ns.wait_for_rollout(3)?;
+    ns.helm_is_rejected("upgrade", &format!("{change} --set controllers.replicas=1"), "they are nodes 0 1 2,")?;
+    let written = load.finish()?;
+    written.check()?;
+
+    step("reinstall on the old volumes");
+    let claims = ns.claims()?;
+    ns.shell("helm uninstall milena --wait --cascade foreground --timeout 10m")?;
+    ns.wait_for_rollout(0)?;
+    // Without the provisioning, the users can only come from the volumes.
+    ns.helm("install", &format!("{values} --no-hooks"))?;
+    ns.wait_for_rollout(3)?;
+    ensure!(ns.claims()? == claims, "the claims have changed");
+    written.check()?;
+    check_secrets(ns)
+}
+
+fn check_access(ns: &Namespace<'_>) -> Result<()> {
+    let inside = ns.service("milena");
+    let app = |server: &str| ns.client(server, Some("app.properties"));
+    let mut produce = app(&format!("{inside}:9092"));
+    produce.args(["produce", "orders", "--timeout", "2m"]);
+    testkit::process::run(&mut produce, "espresso\n", crate::podman::TIMEOUT)?.success()?;
+    ns.wait_for("an external client reads the record", || {
+        ensure!(milena(app("kafka-2.example.com:9094"), "consume orders")? == "espresso\n", "it is missing");
+        Ok(())
+    })?;
+    let denial = milena(app(&format!("{inside}:9092")), "topic create other").err().map(|it| format!("{it:#}"));
+    ensure!(denial.as_ref().is_some_and(|it| it.contains("AUTHORIZATION_FAILED")), "no ACL applies: {denial:?}");
+    for port in [9092, 9094] {
+        let mut anonymous = ns.client(&format!("milena-0.{inside}:{port}"), Some("tls.properties"));
+        let status = anonymous.args(["topic", "list", "--timeout", "5s"]).output()?.status;
+        ensure!(!status.success(), "a client without credentials can use port {port}");
+    }
+    // With TLS 1.2, the client sees that its handshake has failed.
+    for (port, needs_certificate) in [(9091, true), (9092, false), (9093, true)] {
+        let handshake = format!("openssl s_client -tls1_2 -connect milena-0.{inside}:{port} </dev/null");
+        ns.shell(&format!("{handshake} -cert tls.crt -key tls.key"))?;
+        ensure!(ns.shell(&handshake).is_err() == needs_certificate, "port {port} has the wrong client authentication");
+    }
+
+    let url = format!("https://{}:8081/subjects", ns.service("milena-web"));
+    for (options, expected) in [(String::new(), "401"), (format!("--user app:app-{SECRET}"), "200")] {
+        ns.wait_for("the schema registry responds", || {
+            let status =
+                ns.shell(&format!("curl -s --cacert ca.crt -o /dev/null -w %{{http_code}} {options} {url}"))?;
+            ensure!(status == expected, "its status is {status}, not {expected}");
+            Ok(())
+        })?;
+    }
+    let racks = ns.brokers("rack")?;
+    ensure!(racks == ["zone-0", "zone-1", "zone-2"], "the racks are {racks:?}");
+    Ok(())
+}
+
+fn check_secrets(ns: &Namespace<'_>) -> Result<()> {
+    let objects = ns.shell("helm get all milena; kubectl get statefulsets,configmaps,events -o json")?;
+    for text in ns.logs(|_| true)?.into_iter().chain([objects]) {
+        let leak = text.lines().find(|line| line.contains(SECRET) || line.contains("PRIVATE KEY"));
+        ensure!(leak.is_none(), "a secret is visible: {leak:?}");
+    }
+    Ok(())
+}
+
+pub(super) fn dedicated_controllers(ns: &Namespace<'_>) -> Result<()> {
+    step("install with TLS and SCRAM");
+    create_secrets(ns)?;
+    let values = format!("{} --set tls.secretName=milena-tls,auth.enabled=true", values("dedicated-controllers.yaml"));
+    ns.helm("install", &values)?;
+    let pods = ns.wait_for_rollout(6)?;
+    let voters: Vec<_> = items(&ns.describe()?["quorum"]["voters"]).iter().map(|it| it["id"].clone()).collect();
+    ensure!(voters == [1000, 1001, 1002] && ns.brokers("id")? == [0, 1, 2], "the nodes have the wrong roles");
+
+    step("a config restarts both StatefulSets under load, and replaces the cluster's default");
+    let admin = || ns.client(&format!("{}:9092", ns.service("milena")), Some("admin.properties"));
+    let load = Load::start(&admin)?;
+    ns.helm("upgrade", &format!(r"{values} --set 'config.min\.insync\.replicas=1'"))?;
+    ns.wait_for_restart(&pods)?;
+    let minimum = milena(admin(), "config describe topic numbers min.insync.replicas -o json")?;
+    ensure!(minimum.contains("\"1\""), "the old value still applies: {minimum}");
+    load.finish()?.check()?;
+    check_secrets(ns)
+}

@@ -1,0 +1,202 @@
+//! Lints and renders the Helm chart. `cargo xtask chart` [runs](crate::chart) it.
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use conformance::{checks::Context, dependencies::HELM};
+use serde_json::{Value, json};
+use testkit::process::{self, Output};
+
+use crate::{
+    chart::{CHART, CLUSTER_ID, MANIFEST, RELEASED_MANIFEST},
+    files_in,
+    podman::{IMAGE, TIMEOUT},
+    root,
+};
+
+/// Each line has values in YAML, and a part of the error that they must cause.
+const INVALID_VALUES: &str = include_str!("chart/invalid.tsv");
+
+/// Values that set what the examples do not. Each one contains `marker`, followed by a number.
+const ALL_VALUES: &str = "crates/xtask/src/suite/chart/all.yaml";
+
+const MANIFEST_HEADER: &str = "\
+# A three-node Milena cluster on Kubernetes 1.28 or newer, without Helm. See docs/guides/kubernetes.md.
+# Set the image and CLUSTER_ID first. Authentication is disabled: any pod that can reach these nodes has full access.
+# Generated from the chart with `UPDATE=1 cargo xtask test --only chart`.
+";
+
+type Case = fn(&Helm) -> Result<()>;
+
+const CASES: [(&str, Case); 6] = [
+    ("the examples pass helm lint", examples),
+    ("invalid values fail", invalid_values),
+    ("every value has an effect", all_values),
+    ("the pods can start and restart safely", safety),
+    ("kubernetes.yaml is current", manifest),
+    ("immutable fields match the released manifest", compatibility),
+];
+
+pub(super) fn run(cx: &mut Context) -> Result<()> {
+    let helm = Helm { program: HELM.install()?, home: cx.home.clone() };
+    for (name, case) in CASES {
+        cx.record(name, case(&helm).map(|()| String::new()));
+    }
+    Ok(())
+}
+
+struct Helm {
+    program: PathBuf,
+    home: PathBuf,
+}
+
+impl Helm {
+    fn run(&self, arguments: &[&str], input: &str) -> Result<Output> {
+        let mut helm = Command::new(&self.program);
+        // The user's clusters and plugins must stay out of reach.
+        process::run(helm.env_clear().env("HOME", &self.home).current_dir(root()).args(arguments), input, TIMEOUT)
+    }
+
+    /// Renders the chart with a cluster ID and these values, which are YAML.
+    fn template(&self, values: &str, options: &[&str]) -> Result<Output> {
+        let id = self.home.join("id.yaml");
+        fs::write(&id, format!("clusterId: {CLUSTER_ID}"))?;
+        self.run(&[&["template", "milena", CHART, "-f", &id.to_string_lossy(), "-f", "-"], options].concat(), values)
+    }
+
+    /// Parses YAML documents, with a chart that prints them as JSON.
+    fn parse(&self, yaml: &str) -> Result<Vec<Value>> {
+        let chart = self.home.join("parser");
+        fs::create_dir_all(chart.join("templates"))?;
+        fs::write(chart.join("Chart.yaml"), "{apiVersion: v2, name: parser, version: 1.0.0}")?;
+        fs::write(chart.join("input"), yaml)?;
+        let template = r#"{{ range .Files.Get "input" | splitList "\n---\n" }}
+            {{- "\n" }}{{ fromYaml . | toJson }}{{ "\n---" }}{{ end }}"#;
+        fs::write(chart.join("templates/json.yaml"), template)?;
+        let lines = self.run(&["template", &chart.to_string_lossy()], "")?.success()?;
+        lines.lines().filter(|line| line.starts_with('{')).map(|line| Ok(serde_json::from_str(line)?)).collect()
+    }
+
+    fn objects(&self, values: &str) -> Result<Vec<Value>> {
+        self.parse(&self.template(values, &[])?.success()?)
+    }
+}
+
+fn read(path: impl AsRef<Path>) -> Result<String> {
+    Ok(fs::read_to_string(root().join(path))?)
+}
+
+fn example_files() -> Result<Vec<PathBuf>> {
+    files_in(&root().join(CHART).join("examples"))
+}
+
+fn find<'a>(objects: &'a [Value], kind: &str, name: &Value) -> Result<&'a Value> {
+    let object = objects.iter().find(|it| it["kind"] == kind && it["metadata"]["name"] == *name);
+    Ok(&object.with_context(|| format!("there is no {kind} {name}"))?["spec"])
+}
+
+fn examples(helm: &Helm) -> Result<()> {
+    let id = format!("clusterId={CLUSTER_ID}");
+    for example in example_files()? {
+        helm.run(&["lint", "--strict", CHART, "--set", &id, "-f", "-"], &read(example)?)?.success()?;
+    }
+    let version = env!("CARGO_PKG_VERSION");
+    let versions = format!("\nversion: {version}\nappVersion: {version}\n");
+    ensure!(read(format!("{CHART}/Chart.yaml"))?.contains(&versions), "Chart.yaml lacks the version {version}");
+    Ok(())
+}
+
+fn invalid_values(helm: &Helm) -> Result<()> {
+    for line in INVALID_VALUES.lines() {
+        let (values, error) = line.split_once('\t').with_context(|| format!("no tab in `{line}`"))?;
+        let output = helm.template(values, &[])?;
+        ensure!(!output.status.success() && output.stderr.contains(error), "`{values}` gives: {}", output.stderr);
+    }
+    Ok(())
+}
+
+fn all_values(helm: &Helm) -> Result<()> {
+    let values = read(ALL_VALUES)?;
+    let objects = helm.objects(&values)?;
+    // A Job does not count, because it has copies of the nodes' values.
+    let is_check = |object: &&Value| object["metadata"]["name"].as_str().is_some_and(|it| it.contains("-check-"));
+    let rendered: String = objects.iter().filter(|object| !is_check(object)).map(Value::to_string).collect();
+    for (start, _) in values.match_indices("marker") {
+        let marker = &values[start..start + "marker00".len()];
+        ensure!(rendered.contains(marker), "the value with {marker} has no effect");
+    }
+    for (expected, what) in [
+        (r#""value":"20971520""#, "an integer"),
+        (r#""value":"a\\\\b$$(POD)""#, "a config that must not be unescaped or expanded"),
+        (r#""nodePort":30001"#, "a node port"),
+        (r#"up{job=~\"milena/default/milena(/console)?\"}"#, "alerts for this release"),
+    ] {
+        ensure!(rendered.contains(expected), "{what}: the chart does not render {expected}");
+    }
+    ensure!(!rendered.contains("milena.*") && !rendered.contains("kafka-(broker"), "an alert matches other clusters");
+    Ok(())
+}
+
+/// Checks the settings whose absence would show only under a real kubelet, or during an incident.
+fn safety(helm: &Helm) -> Result<()> {
+    let examples = example_files()?.into_iter().map(read).collect::<Result<Vec<_>>>()?;
+    for values in examples.iter().map(String::as_str).chain([""]) {
+        let objects = helm.objects(values)?;
+        let mut apps = Vec::new();
+        for set in objects.iter().filter(|object| object["kind"] == "StatefulSet").map(|set| &set["spec"]) {
+            let (app, pod) = (&set["template"]["metadata"]["labels"]["app"], &set["template"]["spec"]);
+            let (service, container) = (find(&objects, "Service", &set["serviceName"])?, &pod["containers"][0]);
+            ensure!(set["podManagementPolicy"] == "Parallel", "the first pod would wait for the others forever");
+            ensure!(pod["enableServiceLinks"] == false, "other Services would add variables");
+            let has_names = service["clusterIP"] == "None"
+                && service["publishNotReadyAddresses"] == true
+                && service["selector"] == json!({"app": app});
+            ensure!(has_names, "DNS would not know a pod before it is ready");
+            ensure!(container["image"] == IMAGE, "the image is not {IMAGE}");
+            let claim = &set["volumeClaimTemplates"][0]["metadata"]["name"];
+            let data = json!({"name": claim, "mountPath": "/var/lib/milena"});
+            ensure!(container["volumeMounts"][0] == data, "the data is not on the claim");
+            ensure!(set["persistentVolumeClaimRetentionPolicy"].is_null(), "Kubernetes might delete the claims");
+            apps.push(app);
+        }
+        apps.sort_by_key(|app| app.as_str());
+        let all_nodes = json!({"matchExpressions": [{"key": "app", "operator": "In", "values": apps}]});
+        let budget = find(&objects, "PodDisruptionBudget", &json!("milena"))?;
+        ensure!(*budget == json!({"maxUnavailable": 1, "selector": all_nodes}), "two pods could be evicted at once");
+        let policy = find(&objects, "NetworkPolicy", &json!("milena"))?;
+        let open = policy["ingress"][1]["ports"].to_string();
+        let is_closed = policy["podSelector"] == all_nodes && !open.contains("9091") && !open.contains("9093");
+        ensure!(is_closed && open.contains("9092"), "the NetworkPolicy opens the wrong ports: {open}");
+    }
+    Ok(())
+}
+
+fn manifest(helm: &Helm) -> Result<()> {
+    // In a namespace that denies all traffic by default, the policy would open an existing installation.
+    let rendered = helm.template("networkPolicy: {enabled: false}", &["--no-hooks"])?.success()?;
+    let lines = rendered.lines().skip(1).filter(|line| !line.starts_with("# Source: ") && !line.trim().is_empty());
+    let expected = lines.fold(MANIFEST_HEADER.to_owned(), |text, line| text + line + "\n");
+    if env::var_os("UPDATE").is_some() {
+        fs::write(root().join(MANIFEST), &expected)?;
+    }
+    ensure!(read(MANIFEST)? == expected, "{MANIFEST} is outdated; run `UPDATE=1 cargo xtask test --only chart`");
+    Ok(())
+}
+
+fn compatibility(helm: &Helm) -> Result<()> {
+    let (released, current, name) = (helm.parse(&read(RELEASED_MANIFEST)?)?, helm.objects("")?, json!("milena"));
+    for (kind, fields) in [
+        ("StatefulSet", &["selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"][..]),
+        ("Service", &["clusterIP", "selector"]),
+    ] {
+        let (old, new) = (find(&released, kind, &name)?, find(&current, kind, &name)?);
+        for field in fields {
+            ensure!(old[field] == new[field], "the {kind}'s {field} was {}, but is {}", old[field], new[field]);
+        }
+    }
+    Ok(())
+}
