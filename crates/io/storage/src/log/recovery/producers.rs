@@ -147,7 +147,9 @@ impl Log {
     /// Ends the open transactions that have no batches. A snapshot keeps a transaction open even after compaction has
     /// removed its batches, and then its marker.
     fn forget_compacted_transactions(&mut self) {
-        let open = self.producers.open_transactions().map(|(start, id)| (start.max(self.start), id));
+        // Retention can delete the batches of a transaction that is still open, but compaction cannot pass one.
+        let first_kept = |start: Offset| if start < self.purged { start.max(self.start) } else { start };
+        let open = self.producers.open_transactions().map(|(start, id)| (first_kept(start), id));
         let open = open.filter(|(start, _)| *start >= self.local_start());
         let compacted = open.filter(|(start, id)| self.may_have_gaps() && self.has_lost_all_batches(*id, *start));
         for (_, producer_id) in compacted.collect::<Vec<_>>() {
