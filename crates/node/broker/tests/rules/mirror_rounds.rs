@@ -319,6 +319,8 @@ fn a_repair_waits_for_a_source_that_mirrors_this_cluster_only_if_that_is_past_th
         configure(&mut cluster, 2, "t", &joining);
         let fault = |cluster: &Cluster| Some(partition_status(cluster)?.fault?.kind);
         cluster.until("the switchover", |cluster| fault(cluster) == Some(MirrorFaultKind::SourceIsMirror));
+        // Reads do not verify what was just appended.
+        cluster.pass(3000);
         corrupt_record(&mut cluster, value);
         cluster.until(value, |cluster| repair::state(cluster, 0).as_ref() == Some(&expected));
     }
