@@ -49,7 +49,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        task: [arm, check-macos]
+        task: [arm, chart, check-macos]
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm

@@ -121,7 +121,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        task: [clusters, kafka-tests]
+        task: [chart, clusters, kafka-tests]
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
