@@ -31,10 +31,9 @@ pub(super) fn apply_defaults(command: &mut Dev) -> Result<()> {
     if command.data_dir.is_none() && !command.ephemeral {
         command.data_dir = data_dir(command)?;
     }
-    let is_loopback = command.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     if command.image_defaults && command.nodes == 1 && command.port != 0 {
         command.advertised.get_or_insert(format!("localhost:{}", command.port));
-    } else if !command.image_defaults && is_loopback && image::is_container_command() {
+    } else if !command.image_defaults && is_loopback(command) && image::is_container_command() {
         let is_in_subdirectory = command.data_dir.is_none() && !command.ephemeral;
         note!(
             "warning: only this container can reach a node on {}; to use published ports, {}",
@@ -48,8 +47,15 @@ pub(super) fn apply_defaults(command: &mut Dev) -> Result<()> {
     Ok(())
 }
 
+fn is_loopback(command: &Dev) -> bool {
+    command.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
 /// The directory for a node without `--data-dir`, unless it is the usual one.
 fn data_dir(command: &Dev) -> Result<Option<PathBuf>> {
+    if !command.image_defaults && Path::new(DATA_DIR).exists() {
+        return Ok(None);
+    }
     // Adding an option must not move the data.
     if command.has_variables {
         return Ok(server::log_dir_of_variables().map(PathBuf::from));
@@ -58,12 +64,13 @@ fn data_dir(command: &Dev) -> Result<Option<PathBuf>> {
         check_volume()?;
         return Ok(Some(DATA.into()));
     }
-    // An explicit `dev` continues a cluster of the default command, unless it needs or already has one of its own.
+    // An explicit `dev` continues a cluster of the default command, unless it needs its own. That cluster may have
+    // been secured with variables since, so it is not opened to the network.
     let volume = Path::new(DATA);
-    let is_plain = command.nodes == 1 && command.remote.is_none() && !command.secure;
+    let is_plain = command.nodes == 1 && command.remote.is_none() && !command.secure && is_loopback(command);
     let has_cluster = volume.join("meta.properties").exists() && quorum::last_static_voters(&OsDisk, volume).is_none();
     let is_in_volume = image::is_container_command() && env::current_dir().is_ok_and(|dir| dir == volume);
-    Ok((is_plain && has_cluster && is_in_volume && !Path::new(DATA_DIR).exists()).then(|| volume.into()))
+    Ok((is_plain && has_cluster && is_in_volume).then(|| volume.into()))
 }
 
 /// Fails if the container has configuration that only `milena server` can follow.

@@ -79,6 +79,9 @@ pub(super) fn variables(host: &Host) -> Result<()> {
 }
 
 pub(super) fn explicit_dev(host: &Host) -> Result<()> {
+    // On a new volume, the archive would be inside the data directory if that were the volume itself.
+    host.podman.run(&format!("{IMAGE} dev --remote ./archive"))?.wait_until_healthy()?;
+
     let node = start(host, "", "")?;
     host.produce()?;
     node.stop()?;
@@ -90,12 +93,16 @@ pub(super) fn explicit_dev(host: &Host) -> Result<()> {
     ensure!(log.contains("warning: only this container can reach"), "{log}");
 
     // This needs a cluster of its own, which then stays in use.
-    let node = start(host, "", "dev --remote ./archive")?;
+    let node = start(host, "", "dev --host 0.0.0.0 --advertised localhost:9092")?;
+    ensure!(topics(&node)?.is_empty(), "`dev --host` opens the volume's cluster to the network");
     node.exec(&["milena", "topic", "create", "older", "--timeout", "2m"])?;
     node.stop()?;
-    let node = start(host, "", "dev")?;
-    ensure!(topics(&node)? == "older\n", "`dev` has abandoned ./milena-data");
-    node.stop().map(drop)
+    for variables in ["", "-e KAFKA_NUM_PARTITIONS=3"] {
+        let node = start(host, variables, "dev")?;
+        ensure!(topics(&node)? == "older\n", "`dev` has abandoned ./milena-data");
+        node.stop()?;
+    }
+    Ok(())
 }
 
 pub(super) fn other_commands(host: &Host) -> Result<()> {
