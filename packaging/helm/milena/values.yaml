@@ -78,7 +78,7 @@ external:
   # One entry for each broker, in order: the `host` and `port` that it advertises, and optionally `annotations` for its
   # Service. With NodePort, `port` is the node port.
   brokers: []
-  # For LoadBalancer: the networks that may connect.
+  # For LoadBalancer: the networks that may connect. Required without `auth`.
   sourceRanges: []
 
 rack:
@@ -132,5 +132,6 @@ serviceAccount:
 # Restricts the ports between nodes to this release's pods.
 networkPolicy:
   enabled: true
-  # The NetworkPolicy peers that may use the other ports. If empty, everyone may, even in a default-deny namespace.
+  # The NetworkPolicy peers that may use ports 9092, 8081 and 9404, so include Prometheus. If empty, everyone may, even
+  # in a default-deny namespace. The port for external clients is always open.
   clients: []

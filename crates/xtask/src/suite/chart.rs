@@ -32,11 +32,12 @@ const MANIFEST_HEADER: &str = "\
 
 type Case = fn(&Helm) -> Result<()>;
 
-const CASES: [(&str, Case); 6] = [
+const CASES: [(&str, Case); 7] = [
     ("the examples pass helm lint", examples),
     ("invalid values fail", invalid_values),
     ("every value has an effect", all_values),
     ("the pods can start and restart safely", safety),
+    ("old volumes do not join a new quorum", other_quorum),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
@@ -171,6 +172,21 @@ fn safety(helm: &Helm) -> Result<()> {
         let open = policy["ingress"][1]["ports"].to_string();
         let is_closed = policy["podSelector"] == all_nodes && !open.contains("9091") && !open.contains("9093");
         ensure!(is_closed && open.contains("9092"), "the NetworkPolicy opens the wrong ports: {open}");
+    }
+    Ok(())
+}
+
+fn other_quorum(helm: &Helm) -> Result<()> {
+    let log = helm.home.join("__cluster_metadata-0");
+    fs::create_dir(&log)?;
+    fs::write(log.join("quorum-state"), r#"{"leaderId":0,"currentVoters":[{"voterId":0}],"data_version":0}"#)?;
+    // Stands in for the node, which the script replaces itself with.
+    let script = format!("exec() {{ :; }}\n{}", read(format!("{CHART}/files/start.sh"))?);
+    for (voters, starts) in [("0@milena-0:9093", true), ("1000@milena-controller-0:9093", false)] {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &script]).env("KAFKA_LOG_DIRS", &helm.home).env("KAFKA_CONTROLLER_QUORUM_VOTERS", voters);
+        let output = process::run(bash.env("KAFKA_NODE_ID", "0"), "", TIMEOUT)?;
+        ensure!(output.status.success() == starts, "with {voters}: {} {}", output.status, output.stderr);
     }
     Ok(())
 }

@@ -14,4 +14,11 @@ if [[ -v KAFKA_BROKER_RACK && -z $KAFKA_BROKER_RACK ]]; then
     echo 'error: this pod has no topology.kubernetes.io/zone label; racks need Kubernetes 1.35 and nodes in zones' >&2
     exit 1
 fi
+# New controllers would form a second quorum, whose metadata does not describe this volume.
+state=$KAFKA_LOG_DIRS/__cluster_metadata-0/quorum-state
+if [[ -s $state && $(<"$state") =~ voterId\":([0-9]+) && ,$KAFKA_CONTROLLER_QUORUM_VOTERS != *,${BASH_REMATCH[1]}@* ]]
+then
+    echo "error: this volume needs controller ${BASH_REMATCH[1]}; restore the previous values of controllers" >&2
+    exit 1
+fi
 exec milena "$@"

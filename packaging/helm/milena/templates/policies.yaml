@@ -24,15 +24,17 @@ spec:
     - ports:
         - port: 9092
         - port: 9404
-        {{- if .Values.external.type }}
-        - port: 9094
-        {{- end }}
         {{- if .Values.web.enabled }}
         - port: 8081
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if .Values.external.type }}
+    # Kubernetes may rewrite the addresses of external clients, so no peer would match them.
+    - ports:
+        - port: 9094
+    {{- end }}
 {{- end }}
 {{- if .Values.serviceAccount.create }}
 ---

@@ -27,6 +27,8 @@
   (list $v.auth.nodeSubject "auth.nodeSubject" $v.auth.enabled "auth.enabled")
   (list $v.external.brokers "external.brokers" $v.external.type "external.type")
   (list $v.external.sourceRanges "external.sourceRanges" (eq $v.external.type "LoadBalancer") "the type LoadBalancer")
+  (list (eq $v.external.type "LoadBalancer") "the type LoadBalancer"
+    (or $v.auth.enabled $v.external.sourceRanges) "auth.enabled or external.sourceRanges")
   (list $v.web.hosts "web.hosts" $v.web.enabled "web.enabled")
   (list $v.web.proxies "web.proxies" $v.web.enabled "web.enabled")
   (list $v.web.anonymous "web.anonymous" $v.web.enabled "web.enabled")
