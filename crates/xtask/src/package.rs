@@ -140,6 +140,7 @@ pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Pack
 
 /// Packages only `milena`, and only as an image, into the directory `out`. Returns the path of the archive.
 pub(crate) fn make_image(binary: &Path, out: &Path) -> Result<PathBuf> {
+    ensure!(binary.ends_with("milena"), "the image needs a binary named milena, not {}", binary.display());
     fs::create_dir_all(out)?;
     let product = Product::read(binary, &[], out)?;
     let archive = out.join(format!("{}.oci.tar", product.name()));
