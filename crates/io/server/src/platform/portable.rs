@@ -169,7 +169,8 @@ pub(crate) fn memory_bytes() -> Option<u64> {
 
 /// On macOS, the hard limit is usually unlimited, but the kernel enforces a lower one.
 pub(crate) fn open_files_ceiling(limit: Rlimit) -> Option<u64> {
-    Some(limit.maximum.unwrap_or(u64::MAX).min(sysctl("kern.maxfilesperproc").unwrap_or(OPEN_MAX)))
+    let known = [limit.maximum, sysctl("kern.maxfilesperproc")];
+    Some(known.into_iter().flatten().min().unwrap_or(OPEN_MAX))
 }
 
 pub(crate) fn proc_path(_: &str) -> Option<PathBuf> {
