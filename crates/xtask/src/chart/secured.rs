@@ -16,11 +16,13 @@ use crate::{podman::Load, root};
 const SECRET: &str = "xyzzy";
 
 /// Creates the Secrets of the production example, and the clients' configuration files.
+///
+/// The certificates are short-lived, so nodes warn about them. That must block no check, probe or hook.
 pub(super) fn create_secrets(ns: &Namespace<'_>) -> Result<()> {
     let names = ["milena", "*.milena", "*.milena-controller", "milena-web"].map(|name| ns.service(name));
     let names = names.join(",DNS:");
     ns.shell(&format!(
-        "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
+        "new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 7'
          $new -subj /CN=ca -keyout ca.key -out ca.crt
          $new -subj /CN=milena -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \
            -addext 'subjectAltName=DNS:{names},DNS:*.example.com'

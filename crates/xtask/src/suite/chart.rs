@@ -1,5 +1,7 @@
 //! Lints and renders the Helm chart. `cargo xtask chart` [runs](crate::chart) it.
 
+mod jobs;
+
 use std::{
     env, fs,
     path::{Path, PathBuf},
@@ -32,19 +34,20 @@ const MANIFEST_HEADER: &str = "\
 
 type Case = fn(&Helm) -> Result<()>;
 
-const CASES: [(&str, Case); 7] = [
+const CASES: &[(&str, Case)] = &[
     ("the examples pass helm lint", examples),
     ("invalid values fail", invalid_values),
     ("every value has an effect", all_values),
     ("the pods can start and restart safely", safety),
     ("old volumes do not join a new quorum", other_quorum),
+    ("a certificate passes the config check until it expires", jobs::expiring_certificate),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
 
 pub(super) fn run(cx: &mut Context) -> Result<()> {
     let helm = Helm { program: HELM.install()?, home: cx.home.clone() };
-    for (name, case) in CASES {
+    for &(name, case) in CASES {
         cx.record(name, case(&helm).map(|()| String::new()));
     }
     Ok(())

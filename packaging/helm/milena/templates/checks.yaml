@@ -1,6 +1,14 @@
 {{- $sets := include "milena.sets" . | fromJsonArray }}
 {{- $check := dict "root" . "hook" "pre-install,pre-upgrade" "retries" 0 }}
 
+{{- define "milena.checkConfigCommand" -}}
+{{ include "milena.script" (dict "root" . "file" "check-config.sh") }}
+{{ include "milena.script" (dict "root" . "file" "start.sh") }}
+- server
+- --from-env
+- --check
+{{- end }}
+
 {{- define "milena.checkConfigEnv" -}}
 - {name: POD, value: {{ .set.name }}-{{ .set.firstId }}}
 - {name: KAFKA_NODE_ID, value: {{ quote .set.firstId }}}
@@ -10,8 +18,7 @@
 {{- if .Values.checks.config }}
 {{- range $set := $sets }}
 {{- $job := dict "name" (print $set.name "-check-config") "weight" 0 "set" $set "isNode" true }}
-{{- $start := include "milena.script" (dict "root" $ "file" "start.sh") }}
-{{- $_ := set $job "command" (print $start "\n- server\n- --from-env\n- --check") }}
+{{- $_ := set $job "command" (include "milena.checkConfigCommand" $) }}
 {{- $_ := set $job "env" (include "milena.checkConfigEnv" (dict "root" $ "set" $set)) }}
 {{- $_ := set $job "volumes" "- {name: data, emptyDir: {}}" }}
 ---

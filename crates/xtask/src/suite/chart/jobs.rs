@@ -1,0 +1,57 @@
+//! Checks the chart's Jobs. Their scripts run as rendered, with Bash functions in place of the programs that they call.
+
+use std::{fs, process::Command};
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testkit::process::{self, Output};
+
+use super::{Helm, find};
+use crate::podman::TIMEOUT;
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Runs a Job's command in the namespace `kafka`, after Bash has read `stubs`.
+fn run(helm: &Helm, objects: &[Value], job: &str, stubs: &str) -> Result<Output> {
+    let container = &find(objects, "Job", &json!(job))?["template"]["spec"]["containers"][0];
+    let stubs_file = helm.home.join("stubs.sh");
+    fs::write(&stubs_file, stubs)?;
+    let mut command = Command::new("env");
+    command.env_clear().env("BASH_ENV", stubs_file).env("NAMESPACE", "kafka");
+    for variable in list(&container["env"]) {
+        if let (Some(name), Some(value)) = (variable["name"].as_str(), variable["value"].as_str()) {
+            command.env(name, value.replace("$(NAMESPACE)", "kafka"));
+        }
+    }
+    command.env("KAFKA_LOG_DIRS", helm.home.join("empty"));
+    let words = list(&container["command"]).iter().filter_map(Value::as_str);
+    process::run(command.args(words), "", TIMEOUT)
+}
+
+pub(super) fn expiring_certificate(helm: &Helm) -> Result<()> {
+    let objects = helm.objects("")?;
+    let certificate = |verb| {
+        format!(
+            "  warning  the certificate of CN=milena for listener A {verb} on 2030-01-31 23:59:59 UTC: replace it\n"
+        )
+    };
+    let (expiring, expired) = (certificate("expires"), certificate("expired"));
+    for (findings, verdict, passes) in [
+        (expiring.clone(), "valid, with 1 warning", true),
+        (expiring.repeat(2), "valid, with 2 warnings", true),
+        (expired, "valid, with 1 warning", false),
+        (format!("{expiring}  warning  KAFKA_NUM_PARTITONS is unknown\n"), "valid, with 2 warnings", false),
+        (format!("  error    no key\n{expiring}"), "error: 1 error and 1 warning; the node cannot start", false),
+        (String::new(), "", false),
+    ] {
+        let stubs = format!("exec() {{ printf %s '{findings}'; echo '{verdict}' >&2; exit 1; }}");
+        let output = run(helm, &objects, "milena-check-config", &stubs)?;
+        ensure!(output.status.success() == passes, "the check ends with {} after:\n{findings}", output.status);
+        ensure!(output.stdout.contains(&findings), "the log lacks the findings: {}", output.stdout);
+    }
+    let output = run(helm, &objects, "milena-check-config", r#"exec() { echo "$*"; }"#)?.success()?;
+    ensure!(output == "milena server --from-env --check\n", "the check runs {output}");
+    Ok(())
+}
