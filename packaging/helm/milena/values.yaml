@@ -122,6 +122,12 @@ checks:
   # Problems that do not make a restart unsafe. `milena cluster wait --help` lists all kinds.
   ignore: [groups_behind, transaction_open, records_missed, mirror_behind, certificate_expires]
 
+# For the pods of the checks and the provisioning. They do not inherit those of `brokers`, because an injected sidecar
+# can keep a Job from completing.
+jobs:
+  labels: {}
+  annotations: {}
+
 serviceAccount:
   # Creates an account with the release's name and these annotations, for example for cloud storage credentials.
   create: false

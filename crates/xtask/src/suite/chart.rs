@@ -41,6 +41,7 @@ const CASES: &[(&str, Case)] = &[
     ("the pods can start and restart safely", safety),
     ("old volumes do not join a new quorum", other_quorum),
     ("a certificate passes the config check until it expires", jobs::expiring_certificate),
+    ("Jobs inherit no sidecars or conflicting mounts", jobs::inherited_values),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

@@ -107,6 +107,27 @@ A Job that Helm runs as a hook. Also takes its `name`, `hook`, `weight` and `ret
 optionally `env`, `mounts` and `volumes`. A failed Job stays until the next attempt, so that its log can be read.
 */}}
 {{- define "milena.job" -}}
+{{- $job := set (omit . "set") "set" (include "milena.jobValues" . | fromJson) -}}
+{{- include "milena.jobObject" $job -}}
+{{- end -}}
+
+{{/* The values of the set, without those that would break a Job. */}}
+{{- define "milena.jobValues" -}}
+{{- $mounts := list }}{{ $names := list }}{{ $volumes := list -}}
+{{- range .set.extraVolumeMounts -}}
+  {{- /* A Job has its own /tmp, and only the configuration check has a data volume. */ -}}
+  {{- if and (ne (clean .mountPath) "/tmp") (or $.isNode (ne .name "data")) -}}
+    {{- $mounts = append $mounts . }}{{ $names = append $names .name -}}
+  {{- end -}}
+{{- end -}}
+{{- range .set.extraVolumes }}{{ if has .name $names }}{{ $volumes = append $volumes . }}{{ end }}{{ end -}}
+{{- /* Labels and annotations can inject a sidecar, which would keep the Job from completing. */ -}}
+{{- $values := omit .set "labels" "annotations" "extraVolumes" "extraVolumeMounts" -}}
+{{- $extras := dict "extraVolumes" $volumes "extraVolumeMounts" $mounts -}}
+{{- merge $values $extras (default dict .root.Values.jobs) | toJson -}}
+{{- end -}}
+
+{{- define "milena.jobObject" -}}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -95,12 +95,14 @@
   {{- range $set.extraEnv }}
     {{- if has .name $names }}{{ fail (printf "extraEnv cannot set %s, which the chart sets" .name) }}{{ end }}
   {{- end }}
-  {{- range keys (pick (default dict $set.labels) "app" "app.kubernetes.io/name" "app.kubernetes.io/instance") }}
-    {{- fail (printf "labels cannot set %s, which the chart sets" .) }}
-  {{- end }}
   {{- range $set.extraVolumes }}
     {{- if has .name (list "data" "tls" "client" "secrets" "users" "tmp") }}
       {{- fail (printf "extraVolumes cannot use the name %s, which the chart uses" .name) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+{{- range $pods := append $sets (default dict $v.jobs) }}
+  {{- range keys (pick (default dict $pods.labels) "app" "app.kubernetes.io/name" "app.kubernetes.io/instance") }}
+    {{- fail (printf "labels cannot set %s, which the chart sets" .) }}
   {{- end }}
 {{- end }}

@@ -46,3 +46,4 @@ metrics: {podMonitor: true, prometheusRule: true, labels: {release: marker33}, c
 provisioning: milena topic create marker35 --if-not-exists
 serviceAccount: {create: true, annotations: {role: marker36}}
 networkPolicy: {clients: [{podSelector: {matchLabels: {app: marker37}}}]}
+jobs: {labels: {team: marker38}, annotations: {note: marker39}}

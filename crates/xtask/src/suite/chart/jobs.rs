@@ -55,3 +55,38 @@ pub(super) fn expiring_certificate(helm: &Helm) -> Result<()> {
     ensure!(output == "milena server --from-env --check\n", "the check runs {output}");
     Ok(())
 }
+
+pub(super) fn inherited_values(helm: &Helm) -> Result<()> {
+    let objects = helm.objects(
+        "provisioning: milena topic list
+brokers:
+  labels: {sidecar.istio.io/inject: 'true'}
+  annotations: {linkerd.io/inject: enabled}
+  extraVolumes: [{name: scratch, persistentVolumeClaim: {claimName: scratch}}, {name: keytab, emptyDir: {}}]
+  extraVolumeMounts:
+    - {name: scratch, mountPath: /tmp/}
+    - {name: data, mountPath: /var/log, subPath: log}
+    - {name: keytab, mountPath: /tmp/keytab}",
+    )?;
+    for (job, expected) in [
+        ("milena-check-config", ["data", "data", "keytab", "tmp"].as_slice()),
+        ("milena-check-cluster", &["keytab", "tmp"]),
+        ("milena-provisioning", &["keytab", "tmp"]),
+    ] {
+        let pod = &find(&objects, "Job", &json!(job))?["template"];
+        let names = |items| {
+            let mut names: Vec<_> = list(items).iter().filter_map(|it| it["name"].as_str()).collect();
+            names.sort_unstable();
+            names
+        };
+        let (mut mounts, volumes) =
+            (names(&pod["spec"]["containers"][0]["volumeMounts"]), names(&pod["spec"]["volumes"]));
+        ensure!(mounts == expected, "{job} mounts {mounts:?}");
+        mounts.dedup();
+        ensure!(volumes == mounts, "{job} has the volumes {volumes:?}");
+        ensure!(!pod["metadata"].to_string().contains("inject"), "a sidecar would keep {job} from completing");
+    }
+    let node = find(&objects, "StatefulSet", &json!("milena"))?["template"].to_string();
+    ensure!(["istio", "linkerd", "/tmp/\"", "claimName"].iter().all(|it| node.contains(it)), "the nodes have {node}");
+    Ok(())
+}
