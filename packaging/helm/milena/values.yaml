@@ -78,6 +78,8 @@ external:
   # One entry for each broker, in order: the `host` and `port` that it advertises, and optionally `annotations` for its
   # Service. With NodePort, `port` is the node port.
   brokers: []
+  # For NodePort: the API server's --service-node-port-range. No other Service may use the brokers' ports.
+  nodePortRange: 30000-32767
   # For LoadBalancer: the networks that may connect. Required without `auth`.
   sourceRanges: []
 

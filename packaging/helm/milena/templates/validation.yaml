@@ -59,6 +59,12 @@
   {{- $address := eq $v.external.type "NodePort" | ternary (print "port " .port) (print .host ":" .port) }}
   {{- if has $address $addresses }}{{ fail (printf "external.brokers lists %s twice" $address) }}{{ end }}
   {{- $addresses = append $addresses $address }}
+  {{- /* The API server would reject the Service only after Helm has changed other objects. */}}
+  {{- $range := splitList "-" $v.external.nodePortRange }}
+  {{- $isOutside := or (lt (int .port) (atoi (first $range))) (gt (int .port) (atoi (last $range))) }}
+  {{- if and (eq $v.external.type "NodePort") $isOutside }}
+    {{- fail (printf "the node port %d is outside external.nodePortRange, %s" (int .port) $v.external.nodePortRange) }}
+  {{- end }}
 {{- end }}
 
 {{- $managed := include "milena.managedConfig" (dict "root" . "set" (first $sets)) | fromYaml }}
