@@ -69,6 +69,7 @@ impl<'a> Kubelet<'a> {
     /// Runs the namespace's pods during `work`.
     pub(super) fn run(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
         std::fs::create_dir_all(self.logs())?;
+        std::fs::write(self.directory.join(self.namespace).join("resolv.conf"), dns::resolver_config(self.namespace))?;
         let outcome = thread::scope(|scope| {
             let _stop = Stop(self);
             scope.spawn(|| self.record(self.watch(scope)));

@@ -42,6 +42,7 @@ const CASES: &[(&str, Case)] = &[
     ("old volumes do not join a new quorum", other_quorum),
     ("a certificate passes the config check until it expires", jobs::expiring_certificate),
     ("Jobs inherit no sidecars or conflicting mounts", jobs::inherited_values),
+    ("only a missing absolute name skips the cluster check", jobs::lookup),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

@@ -9,7 +9,8 @@ reject() {
 
 # Argo CD runs the same hooks for an installation as for an upgrade, so only DNS can tell them apart. Any other failure
 # to resolve the name proves nothing. The name is absolute, so that no query goes to an upstream server, which may fail.
-domain=$(sed -n 's/^search.* svc\.\([^ ]*[^ .]\).*/\1/p' /etc/resolv.conf) || true
+# Only the first search domain is certain to be the cluster's, because the kubelet appends those of the host.
+domain=$(sed -n "s/^search $NAMESPACE\.svc\.\([^ ]*[^ .]\).*/\1/p" /etc/resolv.conf) || true
 lookup=$(timeout 30 bash -c ": </dev/tcp/$SERVICE${domain:+.$domain.}/9404" 2>&1) || true
 if [[ $lookup == *'Name or service not known'* || $lookup == *'No address associated'* ]]; then
     echo "$SERVICE has no pods, so there is no cluster to check"

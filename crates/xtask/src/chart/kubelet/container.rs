@@ -121,6 +121,7 @@ fn arguments(kubelet: &Kubelet<'_>, pod: &Value) -> Result<Vec<String>> {
     arguments.extend([
         format!("--name={}", name(pod)),
         format!("--hostname={}", name(pod)),
+        format!("--volume=/mnt/{}/resolv.conf:/etc/resolv.conf:ro", kubelet.namespace),
         format!("--user={}:{}", user["runAsUser"], user["runAsGroup"]),
         format!("--read-only={}", container["securityContext"]["readOnlyRootFilesystem"] == true),
     ]);

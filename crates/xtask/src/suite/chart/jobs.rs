@@ -90,3 +90,33 @@ brokers:
     ensure!(["istio", "linkerd", "/tmp/\"", "claimName"].iter().all(|it| node.contains(it)), "the nodes have {node}");
     Ok(())
 }
+
+/// A wrong name does not exist either, so the cluster check would pass without checking anything.
+pub(super) fn lookup(helm: &Helm) -> Result<()> {
+    const MISSING: &str = "Name or service not known";
+    const SEARCH: &str = "search kafka.svc.cluster.local svc.cluster.local cluster.local";
+    const ABSOLUTE: &str = "milena.kafka.svc.cluster.local.";
+    let (objects, resolver) = (helm.objects("")?, helm.home.join("resolv.conf"));
+    for (search, name, error, is_skipped) in [
+        (SEARCH, ABSOLUTE, MISSING, true),
+        (SEARCH, ABSOLUTE, "No address associated with hostname", true),
+        (SEARCH, ABSOLUTE, "Temporary failure in name resolution", false),
+        (SEARCH, ABSOLUTE, "Connection refused", false),
+        // The kubelet appends the host's search domains.
+        (&format!("{SEARCH} svc.example.com"), ABSOLUTE, MISSING, true),
+        ("search kafka.svc.k8s.example. svc.k8s.example.", "milena.kafka.svc.k8s.example.", MISSING, true),
+        ("", "milena.kafka.svc", MISSING, true),
+    ] {
+        fs::write(&resolver, format!("{search}\noptions ndots:5\n"))?;
+        let stubs = format!(
+            r#"exec 3>&1
+            sed() {{ command sed "$1" "$2" {resolver:?}; }}
+            timeout() {{ echo "$4" >&3; echo 'bash: {error}' >&2; return 1; }}
+            milena() {{ return 1; }}"#
+        );
+        let output = run(helm, &objects, "milena-check-cluster", &stubs)?;
+        ensure!(output.stdout.contains(&format!("/{name}/")), "with `{search}`, the check runs {}", output.stdout);
+        ensure!(output.status.success() == is_skipped, "after `{error}`, the check ends with {}", output.status);
+    }
+    Ok(())
+}
