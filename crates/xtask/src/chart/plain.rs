@@ -152,7 +152,10 @@ pub(super) fn single_node(ns: &Namespace<'_>) -> Result<()> {
         let page = ns.shell(&format!("curl -sL -H 'Accept: text/html' http://{}:8081/", ns.service("milena-web")))?;
         ensure!(page.contains(r"a\b$(POD)"), "it responds with {page}");
         Ok(())
-    })
+    })?;
+
+    step("growing to three brokers is rejected without min.insync.replicas");
+    ns.helm_is_rejected("upgrade", "--set controllers.replicas=1,brokers.replicas=3", "min.insync.replicas")
 }
 
 pub(super) fn apply(ns: &Namespace<'_>) -> Result<()> {

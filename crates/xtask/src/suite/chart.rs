@@ -43,6 +43,7 @@ const CASES: &[(&str, Case)] = &[
     ("a certificate passes the config check until it expires", jobs::expiring_certificate),
     ("Jobs inherit no sidecars or conflicting mounts", jobs::inherited_values),
     ("only a missing absolute name skips the cluster check", jobs::lookup),
+    ("growing to three brokers requires min.insync.replicas", jobs::growth),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

@@ -40,3 +40,9 @@ for id in $ids; do
     section brokers | sed -n "/^      \"id\": $id,/,/^    }/p" | grep '^      "drained": true' >/dev/null ||
         reject "broker $id is not drained; run \`milena cluster drain $id\`, or \`cluster remove\` if its pod is gone"
 done
+
+# The cluster keeps its first min.insync.replicas, so the chart's default for three brokers would have no effect. It is
+# not raised automatically, because each restart would then stop writes to topics with two replicas.
+if ((BROKERS >= 3 && $(sort -n <<<"$ids" | tail -n 1) < 2)) && [[ $SETS_MIN_ISR == false ]]; then
+    reject 'to grow to three brokers, set min.insync.replicas under config: 1 while topics have fewer replicas, then 2'
+fi

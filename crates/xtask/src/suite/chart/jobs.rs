@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use testkit::process::{self, Output};
 
 use super::{Helm, find};
-use crate::podman::TIMEOUT;
+use crate::{chart::CLUSTER_ID, podman::TIMEOUT};
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
@@ -117,6 +117,25 @@ pub(super) fn lookup(helm: &Helm) -> Result<()> {
         let output = run(helm, &objects, "milena-check-cluster", &stubs)?;
         ensure!(output.stdout.contains(&format!("/{name}/")), "with `{search}`, the check runs {}", output.stdout);
         ensure!(output.status.success() == is_skipped, "after `{error}`, the check ends with {}", output.status);
+    }
+    Ok(())
+}
+
+pub(super) fn growth(helm: &Helm) -> Result<()> {
+    for (running, values, passes) in [
+        (1, "brokers: {replicas: 2}", true),
+        (1, "brokers: {replicas: 3}", false),
+        (2, "brokers: {replicas: 4}", false),
+        (2, "config: {min.insync.replicas: 1}", true),
+        (3, "brokers: {replicas: 4}", true),
+    ] {
+        let brokers: Vec<_> = (0..running).map(|id| json!({"id": id})).collect();
+        let description = json!({"brokers": brokers, "cluster_id": CLUSTER_ID, "quorum": {"voters": [{"id": 0}]}});
+        let stubs = format!("timeout() {{ :; }}\nmilena() {{ echo '{description:#}'; }}");
+        let objects = helm.objects(&format!("controllers: {{replicas: 1}}\n{values}"))?;
+        let Output { status, stderr, .. } = run(helm, &objects, "milena-check-cluster", &stubs)?;
+        let is_expected = status.success() == passes && (passes || stderr.contains("min.insync.replicas"));
+        ensure!(is_expected, "with {running} brokers and `{values}`, the check ends with {status}: {stderr}");
     }
     Ok(())
 }
