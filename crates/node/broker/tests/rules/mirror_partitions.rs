@@ -12,7 +12,7 @@ use protocol::{
         produce::ProduceRequest,
     },
     records::{BatchBuilder, Compression},
-    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId},
+    types::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId},
 };
 use replica_manager::{FetchIsolation, Partition, PartitionState};
 use storage::disk::Disk;
@@ -239,6 +239,30 @@ fn a_follower_that_missed_a_trim_forgets_the_transactions_before_a_truncation() 
         let producers = replica(&cluster, at).producers(cluster.now);
         assert!(producers.iter().all(|(_, producer)| producer.transaction_start.is_none()), "{at}: {producers:?}");
     }
+}
+
+#[test]
+fn a_follower_that_ends_where_its_leader_starts_forgets_the_transactions_of_a_truncation() {
+    let mut cluster = replicated(&UNVERIFIED);
+    cluster.write(&[Step::Write(1, 0, 0, "stranded")]);
+    cluster.until("a commit", |cluster| (0..3).all(|at| replica(cluster, at).high_watermark() == Offset(1)));
+    cluster.pause(2, true);
+    let mirror = truncating(0, 1).next(TopicState::Stopped);
+    for at in 0..3 {
+        let (partition, isr) = (replica(&cluster, at), vec![BrokerId(1), BrokerId(2)]);
+        let old = partition.current_state().unwrap();
+        let term = PartitionState { epoch: LeaderEpoch(1), partition_epoch: old.partition_epoch + 1, isr, ..old };
+        apply(cluster.node(at), &partition, &mirror, Some(term));
+    }
+    cluster.until("a truncation", |cluster| (0..2).all(|at| replica(cluster, at).log_end() == Offset(0)));
+    for value in ["deleted", "kept"] {
+        assert_eq!(produce(&mut cluster, 0, -1, &[value]), ErrorCode::NONE);
+    }
+    replica(&cluster, 0).delete_records(Offset(1)).unwrap();
+    cluster.pause(2, false);
+    cluster.until("a copy", |cluster| replica(cluster, 2).log_end() == Offset(2));
+    let producers = replica(&cluster, 2).producers(cluster.now);
+    assert!(producers.is_empty(), "{producers:?}");
 }
 
 #[test]

@@ -318,6 +318,10 @@ impl Partition {
             known.map(|(epoch, end)| EpochEnd { epoch, end })
         };
         let next = match follower::fetched(asked, response.error, response.diverging, own) {
+            // The leader no longer has the epochs that would show the divergence.
+            Next::Append if asked.offset == response.log_start && inner.has_missed_truncation() => {
+                Next::StartAt(response.log_start)
+            }
             // A replica that lacks committed records cannot be elected, so its end may go back.
             Next::Append if response.high_watermark > asked.offset => {
                 follower::begin_again(asked, inner.log.start(), response.log_start).unwrap_or(Next::Append)
@@ -584,7 +588,7 @@ impl Partition {
                 inner.log.truncate_to(to)
             }
             Next::StartAt(at) => {
-                let why = if at < end { "this log is empty" } else { "the leader already deleted the next records" };
+                let why = if at < end { "this log is empty" } else { "the leader has deleted all these records" };
                 protocol::mark!("replication.restarts-log");
                 tracing::info!(
                     target: LOG_TARGET,

@@ -117,6 +117,14 @@ impl OpenPartition {
         self.truncation().is_some_and(|it| (it.offset..self.log.end()).contains(&to) && self.is_covered_by(it))
     }
 
+    /// Whether this follower's last epoch is one that a truncation has removed from the leader's log.
+    pub(super) fn has_missed_truncation(&self) -> bool {
+        let last_epoch = self.log.epochs().latest();
+        self.truncation().is_some_and(|it| {
+            self.may_truncate_committed(it.offset) && last_epoch.is_some_and(|last| last < it.leader_epoch)
+        })
+    }
+
     /// Whether this replica has yet to follow a truncation, or a comparison may still lead to one.
     pub(super) fn may_need_truncation(&self) -> bool {
         let Some(mirror) = self.read_only_mirror().filter(|mirror| !mirror.is_orphan) else { return false };
