@@ -74,7 +74,13 @@ impl<'a> Namespace<'a> {
     /// Runs `helm install` or `helm upgrade` with the cluster ID and these options, which the shell splits.
     pub(super) fn helm(&self, verb: &str, options: &str) -> Result<()> {
         let (chart, log) = (root().join(CHART), self.directory().join("helm.log"));
-        let script = format!("helm {verb} milena {chart:?} --timeout 10m --set clusterId={CLUSTER_ID} {options}");
+        // The volumes are on the host's disk, which may have less than the 15% free space of a healthy cluster.
+        let values = fs::read_to_string(chart.join("values.yaml"))?;
+        let ignored = values.lines().find_map(|line| line.strip_prefix("  ignore: [")?.strip_suffix(']'));
+        let ignored = ignored.context("values.yaml lacks checks.ignore")?.replace(' ', "");
+        let common =
+            format!("--timeout 10m --set clusterId={CLUSTER_ID} --set 'checks.ignore={{{ignored},disk_full}}'");
+        let script = format!("helm {verb} milena {chart:?} {common} {options}");
         let (mut bash, file) = (self.kubelet.podman.command_in(&self.directory(), "bash"), File::create(&log)?);
         bash.args(["-c", &script]).stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         let mut helm = Process::spawn(&mut bash)?;
