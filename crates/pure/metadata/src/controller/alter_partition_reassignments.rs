@@ -257,7 +257,8 @@ impl Controller {
         adding.sort_unstable();
         let mut configs = self.election_configs(topic);
         configs.unclean = false;
-        PartitionChange { replicas, removing, adding, ..PartitionChange::new(self.image(), partition, configs) }
+        let unchanged = PartitionChange::new(self.image(), partition, configs);
+        PartitionChange { replicas, removing, adding, is_reassignment_request: true, ..unchanged }
     }
 
     /// Removes the replicas that a reassignment has added, and keeps those that it would have removed.

@@ -7,7 +7,10 @@ use protocol::{
 };
 
 use super::*;
-use crate::{controller::alter_partition_reassignments::list, image::PartitionImage};
+use crate::{
+    controller::alter_partition_reassignments::list,
+    image::{LeaderRecoveryState, PartitionImage},
+};
 
 /// Asks for other brokers for partition 0 of `t`; `None` cancels.
 pub(super) fn reassign(
@@ -203,6 +206,25 @@ fn a_lower_minimum_completes_a_reassignment_that_waited_for_it() {
     world.set("t", "min.insync.replicas", "1");
     assert_eq!([due(&mut world), due(&mut world)], [Some(Due::Reassign), None]);
     assert_eq!(lists(&world.partition("t", 0)), [vec![3, 2], vec![], vec![]]);
+}
+
+#[test]
+fn an_unclean_leader_completes_a_reassignment_only_once_it_has_reported_or_on_request() {
+    for is_repeated in [false, true] {
+        let mut world = world(&[1, 2]);
+        world.set("t", "unclean.leader.election.enable", "true");
+        assert_eq!(reassign(&mut world, Some(&[3, 2]), false), ErrorCode::NONE);
+        let leader_recovery_state = LeaderRecoveryState::Recovering.code();
+        let elected = PartitionChangeRecord { leader: BrokerId(3), isr: Some(ids(&[3])), ..Default::default() };
+        world.change("t", 0, PartitionChangeRecord { leader_recovery_state, ..elected });
+        assert_eq!(world.controller.complete_reassignments().records, []);
+        if is_repeated {
+            assert_eq!(reassign(&mut world, Some(&[3, 2]), false), ErrorCode::NONE);
+        } else {
+            agree(&mut world, &[3, 2]);
+        }
+        assert_eq!(lists(&world.partition("t", 0)), [vec![3, 2], vec![], vec![]]);
+    }
 }
 
 #[test]
