@@ -484,6 +484,16 @@ impl Isr {
         true
     }
 
+    /// Proposes the ISR as it is, which tells the controller that this leader has taken over. Returns whether there is
+    /// a new proposal.
+    pub fn confirm(&mut self, epoch: LeaderEpoch) -> bool {
+        if self.is_asking() {
+            return false;
+        }
+        self.propose(epoch, |follower| follower.is_in_sync);
+        true
+    }
+
     /// Whether time alone can change the result of [`shrink`](Self::shrink), which has just been called.
     #[must_use]
     pub fn has_lagging_follower(&self, leader_end: Offset) -> bool {

@@ -280,6 +280,11 @@ impl<W> Leader<W> {
         (self.advance(), proposes)
     }
 
+    /// See [`Isr::confirm`].
+    pub fn confirm_isr(&mut self) -> bool {
+        self.isr.confirm(self.epoch)
+    }
+
     /// Applies changes to brokers in the metadata. Returns whether the high watermark has moved.
     pub fn brokers_changed(&mut self, standing: &dyn Fn(BrokerId) -> Option<BrokerLiveness>) -> bool {
         self.isr.brokers_changed(standing);

@@ -336,6 +336,22 @@ fn deleted_records_do_not_return_if_the_only_replica_moves_meanwhile() {
 }
 
 #[test]
+fn an_unclean_leader_completes_its_reassignment_although_no_other_replica_returns() {
+    let mut pair = Pair::new(&[("unclean.leader.election.enable", "true")]);
+    pair.produce("a");
+    let (controller, leader, follower) = (pair.controller, pair.leader, pair.follower);
+    let mut pair = pair.until_in_sync(&[leader]);
+    let id = pair.cluster.members[follower].id;
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![id]) }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions }];
+    let moved = pair.cluster.ask(controller, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    assert_eq!(moved.responses[0].partitions[0].error_code, GOOD);
+    pair.cluster.kill(leader);
+    let pair = pair.until("an election", |node| partition(node).is_some_and(|known| known.leader == Some(id)));
+    pair.until("it has moved", |node| partition(node).is_some_and(|known| known.replicas == [id]));
+}
+
+#[test]
 fn a_follower_does_not_enter_the_isr_by_a_fetch_from_before_it_was_started_again() {
     let mut pair = Pair::new(&[]);
     let produced = pair.produce("a");

@@ -20,7 +20,10 @@ use replication::{
 use server_common::{LockTimeout, PendingResult, promise};
 use storage::{AppendOrigin, VerificationGuard};
 
-use super::{AppendError, CommitPromise, Partition, PartitionEffects, ReadError, ReadInfo, ReadRequest, Role, State};
+use super::{
+    AppendError, CommitPromise, OpenPartition, Partition, PartitionEffects, ReadError, ReadInfo, ReadRequest, Role,
+    State,
+};
 use crate::log_manager::{dirty_partitions::Task, log_dirs::DataDir};
 
 /// Whether a batch is committed.
@@ -305,8 +308,8 @@ impl Partition {
         inner.role.leader().filter(|leader| leader.epoch() == epoch).map(|leader| leader.high_watermark())
     }
 
-    /// Checks for followers that have lagged for too long. Call this regularly while the partition is scheduled for
-    /// [`Task::Isr`].
+    /// Checks for followers that have lagged for too long, and reports a recovery that a reassignment waits for. Call
+    /// this regularly while the partition is scheduled for [`Task::Isr`].
     pub fn maybe_shrink_isr(&self, now: Monotonic) -> PartitionEffects {
         let lag_max = self.config.load().lag_max;
         let Some(mut state) = self.try_lock(LockTimeout::Long) else {
@@ -315,11 +318,15 @@ impl Partition {
         };
         let State::Open(inner) = state.without_scheduling() else { return PartitionEffects::default() };
         let end = inner.log.end();
+        // The next ISR change would report it too, but the other replicas may never return.
+        let owes_report = inner.state.is_recovering && inner.state.is_reassigning;
+        let reports = owes_report && !self.is_offline() && inner.is_intact();
         let Some(leader) = inner.role.leader() else { return PartitionEffects::default() };
-        let (high_watermark_moved, proposes) = leader.maybe_shrink_isr(now, lag_max);
+        let (high_watermark_moved, shrinks) = leader.maybe_shrink_isr(now, lag_max);
+        let proposes = shrinks || reports && leader.confirm_isr();
         if high_watermark_moved || proposes {
             self.schedule_all();
-        } else if leader.isr().has_lagging_follower(end) {
+        } else if owes_report || leader.isr().has_lagging_follower(end) {
             self.schedule(Task::Isr);
         }
         PartitionEffects { proposes_isr: proposes, ..inner.collect_effects(high_watermark_moved) }
@@ -386,6 +393,13 @@ impl Partition {
         let effects = inner.collect_effects(high_watermark_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
         (PartitionEffects { needs_sync: inner.role.wants_sync(), ..effects }, settled == ProposalOutcome::Retry)
+    }
+}
+
+impl OpenPartition {
+    /// Whether the log needs nothing from another replica or the remote store.
+    fn is_intact(&self) -> bool {
+        self.log.is_usable() && self.log.damage().is_empty() && !self.is_restoring_tier_state()
     }
 }
 

@@ -46,6 +46,7 @@ pub struct PartitionState {
     pub adding: Vec<BrokerId>,
     /// Whether this broker is one of them.
     pub is_added: bool,
+    pub is_reassigning: bool,
     /// Whether the leader was elected from outside the ISR, and has yet to report that it has recovered.
     pub is_recovering: bool,
     /// The racks of the replicas. Only the leader needs them, so they are empty on followers.
@@ -73,6 +74,7 @@ impl PartitionState {
             replicas: partition.replicas.clone(),
             adding: partition.adding_replicas.clone(),
             is_added: partition.adding_replicas.contains(&broker),
+            is_reassigning: !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty(),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
             racks: if is_leader { ReplicaRacks::of(image, partition) } else { ReplicaRacks::default() },
         }
