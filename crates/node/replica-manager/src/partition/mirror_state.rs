@@ -117,9 +117,10 @@ impl OpenPartition {
         self.truncation().is_some_and(|it| (it.offset..self.log.end()).contains(&to) && self.is_covered_by(it))
     }
 
-    /// Whether this follower's last epoch is one that a truncation has removed from the leader's log.
+    /// Whether this follower's last record is of an epoch that a truncation has removed from the leader's log.
     pub(super) fn has_missed_truncation(&self) -> bool {
-        let last_epoch = self.log.epochs().latest();
+        // A former leader may have begun a later epoch without writing anything.
+        let last_epoch = self.log.epochs().epoch_of(self.log.end().plus(-1)).or(self.log.epochs().latest());
         self.truncation().is_some_and(|it| {
             self.may_truncate_committed(it.offset) && last_epoch.is_some_and(|last| last < it.leader_epoch)
         })
