@@ -120,7 +120,7 @@ pub enum Query {
     End,
     /// ListOffsets for the log end offset, committed or not. It is welcome at any time.
     LogEnd,
-    /// ListOffsets for a timestamp that no record has. Milena fails it if the end of its log awaits a repair.
+    /// ListOffsets for a timestamp that no record has. Milena fails it if its log awaits a repair.
     Future,
     /// A fetch that may share its request, and with it the size limit.
     Probe { offset: Offset, bytes: usize },
