@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use protocol::sorted::SortedMap;
+use protocol::visits;
 use replication::fetch_session::Slot;
 
 /// A reader that is notified when something happens in its partitions.
@@ -123,34 +123,50 @@ impl FetchWaiter {
 /// A reader that is registered with a partition.
 #[derive(Debug)]
 struct Watch {
+    id: u64,
     waiter: Weak<FetchWaiter>,
     slot: Slot,
     /// Whether the reader already has this partition among its changes.
     is_reported: bool,
 }
 
-/// Watches by the id of their reader. Ids follow the order of creation, so each run of a simulation wakes readers in
-/// the same order.
+/// Watches, sorted by the ID of their reader. IDs follow the order of creation, so each run of a simulation wakes
+/// readers in the same order.
+///
+/// Nearly every append empties the list, and the next fetch refills it. A map would allocate each time.
 #[derive(Debug, Default)]
 struct Watches {
-    all: SortedMap<u64, Watch>,
+    all: Vec<Watch>,
     /// The size at which to remove watches whose readers are gone.
     sweep_at: usize,
 }
 
 impl Watches {
+    /// The capacity that is kept after many readers have left.
+    const CAPACITY_KEPT: usize = 16;
+
     fn add(&mut self, waiter: &Arc<FetchWaiter>, slot: Slot) {
         if self.all.len() >= self.sweep_at {
-            self.all.retain(|_, watch| watch.waiter.strong_count() > 0);
+            self.retain(|watch| watch.waiter.strong_count() > 0);
             self.sweep_at = 2 * self.all.len() + 8;
         }
-        self.all.insert(waiter.id, Watch { waiter: Arc::downgrade(waiter), slot, is_reported: false });
+        let watch = Watch { id: waiter.id, waiter: Arc::downgrade(waiter), slot, is_reported: false };
+        match self.all.binary_search_by_key(&watch.id, |other| other.id) {
+            Ok(at) => self.all[at] = watch,
+            Err(at) => self.all.insert(at, watch),
+        }
+    }
+
+    fn retain(&mut self, keep: impl FnMut(&mut Watch) -> bool) {
+        visits::add(self.all.len());
+        self.all.retain_mut(keep);
+        self.all.shrink_to(Self::CAPACITY_KEPT.max(2 * self.all.len()));
     }
 
     /// Notifies all readers. Returns those that now have enough.
     fn notify(&mut self, bytes: i64) -> Vec<Arc<FetchWaiter>> {
         let mut satisfied = Vec::new();
-        self.all.retain(|_, watch| {
+        self.retain(|watch| {
             let Some(waiter) = watch.waiter.upgrade() else { return false };
             let unreported = (!watch.is_reported).then_some(watch.slot);
             watch.is_reported = true;
