@@ -29,7 +29,8 @@ impl Segment {
         dir: &Path,
         offset: Offset,
     ) -> Result<Option<BatchPosition>, DiskError> {
-        let at = self.recent.partition_point(|batch| batch.last < offset);
+        // Most readers want one of the newest batches, and a binary search would load older ones into the CPU's cache.
+        let at = self.recent.iter().rposition(|batch| batch.last < offset).map_or(0, |before| before + 1);
         if let Some(batch) = self.recent.get(at)
             && (at > 0 || batch.base <= offset || batch.position == 0)
         {
