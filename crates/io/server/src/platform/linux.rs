@@ -160,3 +160,11 @@ pub(crate) fn open_files_ceiling(limit: Rlimit) -> Option<u64> {
 pub(crate) fn proc_path(path: &str) -> Option<PathBuf> {
     Some(Path::new("/proc").join(path))
 }
+
+/// Whether SIGHUP is known not to be ignored. `nohup` starts a process with it ignored, and a handler would undo that.
+pub(crate) fn may_catch_hangup() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // The lowest bit is that of signal 1.
+    ignored.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 0)
+}

@@ -5,7 +5,10 @@
 
 use std::{
     io::{self, IoSlice},
-    os::fd::{AsRawFd as _, BorrowedFd},
+    os::{
+        fd::{AsRawFd as _, BorrowedFd},
+        unix::process::ExitStatusExt as _,
+    },
     path::PathBuf,
     process::Command,
     sync::atomic::{AtomicI32, Ordering},
@@ -16,7 +19,7 @@ use mio::{Poll, Registry, Token, Waker, unix::SourceFd};
 use parking_lot::Mutex;
 use rustix::{
     io::{Result, pread, write, writev},
-    process::Rlimit,
+    process::{Rlimit, Signal},
 };
 use storage::blocking::ThreadId;
 
@@ -175,6 +178,12 @@ pub(crate) fn open_files_ceiling(limit: Rlimit) -> Option<u64> {
 
 pub(crate) fn proc_path(_: &str) -> Option<PathBuf> {
     None
+}
+
+/// `sigaction` would need `unsafe` code. A child inherits an ignored signal, so this checks whether SIGHUP kills one.
+pub(crate) fn may_catch_hangup() -> bool {
+    let status = Command::new("/bin/sh").args(["-c", "kill -s HUP $$"]).env_clear().status();
+    status.is_ok_and(|status| status.signal() == Some(Signal::HUP.as_raw()))
 }
 
 /// A kernel setting of macOS. This runs the program, because the system call would need `unsafe` code.

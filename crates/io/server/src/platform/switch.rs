@@ -44,6 +44,7 @@ functions! {
     fn memory_bytes() -> Option<u64>;
     fn open_files_ceiling(limit: Rlimit) -> Option<u64>;
     fn proc_path(path: &str) -> Option<PathBuf>;
+    fn may_catch_hangup() -> bool;
 }
 
 pub(crate) enum Poller {

@@ -25,7 +25,7 @@ impl StopSignals {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
-            hangup: may_catch_hangup().then(|| signal(SignalKind::hangup())).transpose()?,
+            hangup: platform::may_catch_hangup().then(|| signal(SignalKind::hangup())).transpose()?,
         })
     }
 
@@ -44,13 +44,4 @@ impl StopSignals {
             _ = hangup => "SIGHUP",
         }
     }
-}
-
-/// `nohup` starts a process with SIGHUP ignored, and a handler would undo that. Where the system does not say whether
-/// it is ignored, it stays as it is.
-fn may_catch_hangup() -> bool {
-    let status = platform::read_proc("self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    // The lowest bit is that of signal 1.
-    ignored.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 0)
 }
