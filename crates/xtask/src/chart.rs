@@ -46,7 +46,7 @@ enum Scenario {
     Secured,
     /// Dedicated controllers
     Dedicated,
-    /// A single node with a node port and an open console
+    /// A single node with a node port and an open console, which grows and then loses its controller's volume
     Single,
     /// `kubectl apply` of the current manifest over the released one, and then a takeover by Helm
     Apply,

@@ -46,7 +46,7 @@ brokers:
 
 # Both values are fixed at installation.
 controllers:
-  # 1, 3 or 5.
+  # 1, 3 or 5. With 1, the cluster cannot recover from losing the controller's volume, except from a backup.
   replicas: 3
   # If false, the first brokers are also the controllers. If true, the controllers get their own StatefulSet. You can
   # then add any key of `brokers` here, and the controllers inherit the keys that you omit.

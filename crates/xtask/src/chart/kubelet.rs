@@ -47,6 +47,8 @@ pub(super) struct State {
     pub(super) unschedulable: Option<&'static str>,
     /// New pods cannot connect to this port until [`Kubelet::unblock`].
     pub(super) blocked_port: Option<u16>,
+    /// If the node with this name exits, its pod stays unready, and the test continues.
+    pub(super) may_exit: Option<&'static str>,
     pods: Vec<Value>,
     failure: Option<String>,
     is_stopping: bool,
@@ -157,10 +159,17 @@ impl<'a> Kubelet<'a> {
             thread::sleep(PAUSE);
             let Some(current) = self.current(&pod) else { break };
             if is_terminating(&current) {
-                container.terminate()?;
+                let outcome = container.terminate();
+                if self.state().may_exit != Some(name(&pod)) {
+                    outcome?;
+                }
                 self.api.send("DELETE", &self.pod_path(&pod, ""), &json!({"gracePeriodSeconds": 0}))?;
                 break;
             } else if let Some(is_success) = container.outcome()? {
+                if self.state().may_exit == Some(name(&pod)) {
+                    drop(container);
+                    return self.wait_for_deletion(&pod);
+                }
                 ensure!(pod["spec"]["restartPolicy"] == "Never", "the node exited:\n{}", container.log_tail()?);
                 self.report(&pod, if is_success { "Succeeded" } else { "Failed" }, false, None)?;
                 break;
@@ -177,6 +186,17 @@ impl<'a> Kubelet<'a> {
                     self.report(&pod, "Running", is_ready, None)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Stands in for a crash loop.
+    fn wait_for_deletion(&self, pod: &Value) -> Result<()> {
+        while let Some(current) = self.current(pod) {
+            if is_terminating(&current) {
+                return self.api.send("DELETE", &self.pod_path(pod, ""), &json!({"gracePeriodSeconds": 0})).map(drop);
+            }
+            thread::sleep(PAUSE);
         }
         Ok(())
     }

@@ -155,7 +155,39 @@ pub(super) fn single_node(ns: &Namespace<'_>) -> Result<()> {
     })?;
 
     step("growing to three brokers is rejected without min.insync.replicas");
-    ns.helm_is_rejected("upgrade", "--set controllers.replicas=1,brokers.replicas=3", "min.insync.replicas")
+    ns.helm_is_rejected("upgrade", "--set controllers.replicas=1,brokers.replicas=3", "min.insync.replicas")?;
+    let grown = "--set controllers.replicas=1,brokers.replicas=3,serviceAccount.create=true";
+    let grown = &format!(r"{grown} --set 'config.min\.insync\.replicas=1'");
+    ns.helm("upgrade", grown)?;
+    ns.wait_for_rollout(3)?;
+    lose_sole_controller(ns, grown)
+}
+
+fn lose_sole_controller(ns: &Namespace<'_>, values: &str) -> Result<()> {
+    step("the only controller does not format a new volume, even after a reinstallation");
+    let wait_for_refusals = |count: usize| {
+        let formats = ns.wait_for("the controller has started or refused to", || {
+            let logs = ns.logs(|file| file.starts_with("milena-0.") && file.ends_with(".log"))?.concat();
+            let formats = logs.matches(" formatted ").count();
+            ensure!(formats > 1 || logs.matches("already exists, but").count() == count, "it has done neither");
+            Ok(formats)
+        })?;
+        ensure!(formats == 1, "the controller has formatted {formats} volumes");
+        Ok(())
+    };
+    let uninstall = "helm uninstall milena --wait --cascade foreground --timeout 10m";
+    ns.kubelet.state().may_exit = Some("milena-0");
+    ns.shell("kubectl delete pvc data-milena-0 --wait=false; kubectl delete pod milena-0")?;
+    wait_for_refusals(1)?;
+    ns.shell(uninstall)?;
+    ns.helm("install", &format!("{values} --no-hooks"))?;
+    wait_for_refusals(2)?;
+
+    step("start over with a new cluster ID");
+    ns.shell(&format!("{uninstall}; kubectl delete pvc --selector app=milena"))?;
+    ns.kubelet.state().may_exit = None;
+    ns.helm("install", &format!("{values} --set clusterId=q5jnEf8nTciz28x1dMDvYw"))?;
+    ns.wait_for_rollout(3).map(drop)
 }
 
 pub(super) fn apply(ns: &Namespace<'_>) -> Result<()> {

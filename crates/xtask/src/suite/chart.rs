@@ -44,6 +44,7 @@ const CASES: &[(&str, Case)] = &[
     ("Jobs inherit no sidecars or conflicting mounts", jobs::inherited_values),
     ("only a missing absolute name skips the cluster check", jobs::lookup),
     ("growing to three brokers requires min.insync.replicas", jobs::growth),
+    ("a sole controller formats only a new cluster", sole_controller),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
@@ -193,6 +194,32 @@ fn other_quorum(helm: &Helm) -> Result<()> {
         bash.args(["-c", &script]).env("KAFKA_LOG_DIRS", &helm.home).env("KAFKA_CONTROLLER_QUORUM_VOTERS", voters);
         let output = process::run(bash.env("KAFKA_NODE_ID", "0"), "", TIMEOUT)?;
         ensure!(output.status.success() == starts, "with {voters}: {} {}", output.status, output.stderr);
+    }
+    Ok(())
+}
+
+fn sole_controller(helm: &Helm) -> Result<()> {
+    let (empty, used) = (helm.home.join("lost"), helm.home.join("used"));
+    fs::create_dir_all(used.join("__cluster_metadata-0"))?;
+    let script = format!("exec() {{ :; }}\n{}", read(format!("{CHART}/files/start.sh"))?);
+    for (node, volume, started, starts) in [
+        ("0", &empty, Some(CLUSTER_ID), false),
+        ("0", &empty, None, true),
+        ("0", &empty, Some("another"), true),
+        ("0", &used, Some(CLUSTER_ID), true),
+        ("1", &empty, Some(CLUSTER_ID), true),
+    ] {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &script]).env("KAFKA_LOG_DIRS", volume).env("KAFKA_CONTROLLER_QUORUM_VOTERS", "0@a:9093");
+        bash.env("KAFKA_NODE_ID", node).env("CLUSTER_ID", CLUSTER_ID);
+        let status = process::run(bash.envs(started.map(|id| ("STARTED_CLUSTER_ID", id))), "", TIMEOUT)?.status;
+        ensure!(status.success() == starts, "node {node} on {volume:?}, after {started:?} has started: {status}");
+    }
+    for (dedicated, set) in [(false, "milena"), (true, "milena-controller")] {
+        let objects = helm.objects(&format!("controllers: {{replicas: 1, dedicated: {dedicated}}}"))?;
+        find(&objects, "ConfigMap", &json!("milena-started"))?;
+        let set = find(&objects, "StatefulSet", &json!(set))?.to_string();
+        ensure!(set.contains("milena-started"), "the controller does not read the ConfigMap");
     }
     Ok(())
 }

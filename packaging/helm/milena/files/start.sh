@@ -5,6 +5,11 @@ if [[ ,$KAFKA_CONTROLLER_QUORUM_VOTERS != *,$KAFKA_NODE_ID@* ]]; then
     KAFKA_LISTENERS=${KAFKA_LISTENERS%,CONTROLLER:*}
     KAFKA_ADVERTISED_LISTENERS=${KAFKA_ADVERTISED_LISTENERS%,CONTROLLER:*}
     export KAFKA_PROCESS_ROLES
+elif [[ ${STARTED_CLUSTER_ID-none} == "$CLUSTER_ID" && ! -d $KAFKA_LOG_DIRS/__cluster_metadata-0 ]]; then
+    echo "error: cluster $CLUSTER_ID already exists, but its only controller's volume has no metadata," \
+        'and formatting it would lose all topics; restore it, or start over with a new clusterId:' \
+        'see docs/guides/kubernetes.md#replace-a-lost-volume' >&2
+    exit 1
 fi
 if [[ -v EXTERNAL_ADDRESSES ]]; then
     read -ra addresses <<<"$EXTERNAL_ADDRESSES"

@@ -57,3 +57,10 @@ matchExpressions:
 {{- define "milena.text" -}}
 {{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ toString . }}{{ end -}}
 {{- end -}}
+
+{{/* Bash that waits until a controller is active and this many brokers have joined. */}}
+{{- define "milena.waitForBrokers" -}}
+until milena topic create milena-provisioning --replication-factor {{ . }} --dry-run --if-not-exists; do
+    sleep 5
+done
+{{- end -}}

@@ -93,6 +93,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: KAFKA_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- if and $set.isController (eq (int $.Values.controllers.replicas) 1) }}
+            - name: STARTED_CLUSTER_ID
+              valueFrom: {configMapKeyRef: {name: {{ $.Release.Name }}-started, key: clusterId, optional: true}}
+            {{- end }}
             {{- include "milena.nodeEnv" $node | nindent 12 }}
             {{- include "milena.clientEnv" $ | nindent 12 }}
             {{- with $set.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}

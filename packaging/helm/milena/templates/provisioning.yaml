@@ -2,11 +2,7 @@
 {{- $defaults := pick (default dict .Values.config) "min.insync.replicas" "milena.min.insync.racks" }}
 
 {{- define "milena.provisioningScript" -}}
-# The dry run succeeds once a controller is active and enough brokers have joined.
-until milena topic create milena-provisioning --replication-factor {{ include "milena.replicationFactor" .root }} \
-    --dry-run --if-not-exists; do
-    sleep 5
-done
+{{ include "milena.waitForBrokers" (include "milena.replicationFactor" .root) }}
 {{- range $name, $value := .defaults }}
 milena config alter broker default --set {{ $name }}={{ int $value }}
 {{- end }}
@@ -28,7 +24,7 @@ milena user add {{ $user.name }} </etc/milena/users/{{ $index }}
 {{- if or .Values.provisioning .Values.auth.users $defaults }}
 {{- $job := dict "root" . "name" (print .Release.Name "-provisioning") "hook" "post-install,post-upgrade" }}
 {{- /* A command can fail while the pods restart. */}}
-{{- $job = merge $job (dict "weight" 0 "retries" 3 "set" (include "milena.sets" . | fromJsonArray | first)) }}
+{{- $job = merge $job (dict "weight" 2 "retries" 3 "set" (include "milena.sets" . | fromJsonArray | first)) }}
 {{- $script := include "milena.provisioningScript" (dict "root" . "defaults" $defaults) }}
 {{- $_ := set $job "command" (list "bash" "-euo" "pipefail" "-c" (include "milena.literal" $script) | toYaml) }}
 {{- if .Values.auth.users }}

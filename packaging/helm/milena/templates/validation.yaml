@@ -97,6 +97,7 @@
 {{- range $set := $sets }}
   {{- $chartEnv := print (include "milena.nodeEnv" (dict "root" $ "set" $set)) "\n" (include "milena.clientEnv" $) }}
   {{- $names := list "POD" "NAMESPACE" "KAFKA_NODE_ID" "SERVICE" "CONTROLLER_IDS" "BROKERS" "SETS_MIN_ISR" }}
+  {{- $names = append $names "STARTED_CLUSTER_ID" }}
   {{- range fromYamlArray $chartEnv }}{{ $names = append $names .name }}{{ end }}
   {{- range $set.extraEnv }}
     {{- if has .name $names }}{{ fail (printf "extraEnv cannot set %s, which the chart sets" .name) }}{{ end }}

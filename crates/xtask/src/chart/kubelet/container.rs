@@ -136,6 +136,12 @@ fn arguments(kubelet: &Kubelet<'_>, pod: &Value) -> Result<Vec<String>> {
     for variable in items(&container["env"]) {
         let value = match &variable["valueFrom"] {
             Value::Null => expand(text(&variable["value"]), &variables),
+            source if source["configMapKeyRef"]["optional"] == true => {
+                let reference = &source["configMapKeyRef"];
+                let maps = kubelet.api.list(&kubelet.path("configmaps"))?;
+                let Some(map) = maps.iter().find(|map| reference["name"] == name(map)) else { continue };
+                text(&map["data"][text(&reference["key"])]).to_owned()
+            }
             source => field(pod, &source["fieldRef"])?.to_owned(),
         };
         variables.insert(text(&variable["name"]), value);
