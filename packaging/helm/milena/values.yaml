@@ -61,6 +61,8 @@ tls:
   # A Secret with tls.crt, tls.key and ca.crt. It encrypts all Kafka listeners and the console, and nodes authenticate
   # each other with it. Enabling or disabling TLS later requires downtime.
   secretName: ""
+  # Confirms an upgrade that removes TLS from a running cluster. Pass it once, with --set.
+  allowRemoval: false
 
 # SCRAM-SHA-512 and ACLs. Requires TLS.
 auth:
@@ -70,6 +72,8 @@ auth:
   # Each has a `name`, the `secretName` and `key` of its password, and optionally `superUser: true`. Removing an entry
   # does not delete the user; run `milena user remove`.
   users: []
+  # Confirms an upgrade that removes authentication, which gives every client full access. Pass it once, with --set.
+  allowRemoval: false
 
 # A Service for each broker, for clients outside Kubernetes.
 external:

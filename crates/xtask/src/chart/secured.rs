@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::{
-    CHART,
+    CHART, CLUSTER_ID,
     api::items,
     namespace::{Namespace, milena, step},
 };
@@ -162,5 +162,32 @@ pub(super) fn dedicated_controllers(ns: &Namespace<'_>) -> Result<()> {
     let minimum = milena(admin(), "config describe topic numbers min.insync.replicas -o json")?;
     ensure!(minimum.contains("\"1\""), "the old value still applies: {minimum}");
     load.finish()?.check()?;
+    remove_authentication(ns)?;
     check_secrets(ns)
+}
+
+fn remove_authentication(ns: &Namespace<'_>) -> Result<()> {
+    step("values that omit TLS or authentication are rejected, unless they confirm the removal");
+    let bare = format!("-f {:?}", root().join(CHART).join("examples/dedicated-controllers.yaml"));
+    let tls = format!("{bare} --set tls.secretName=milena-tls");
+    for (values, missing) in [(&bare, "lack tls.secretName and auth.enabled,"), (&tls, "lack auth.enabled,")] {
+        let error = ns.helm("upgrade", &format!("{values} --no-hooks")).err().map(|it| format!("{it:#}"));
+        ensure!(error.as_ref().is_some_and(|it| it.contains(missing)), "`{values}` gives {error:?}");
+    }
+    // Argo CD renders the chart without access to the cluster, so it depends on the Job.
+    let chart = root().join(CHART);
+    for (values, missing) in [(&bare, "lack tls.secretName"), (&tls, "lack auth.enabled")] {
+        ns.shell(&format!(
+            "helm template milena {chart:?} {values} --set clusterId={CLUSTER_ID} --show-only templates/checks.yaml \
+               --set checks.config=false,checks.cluster=false | kubectl create -f -
+             kubectl wait job/milena-check-security --for condition=Failed --timeout 1m
+             kubectl delete job milena-check-security"
+        ))?;
+        let log = ns.last_job_log()?;
+        ensure!(log.contains(missing), "with `{values}`, the Job logs {log}");
+    }
+    let pods = ns.nodes()?;
+    ns.helm("upgrade", &format!("{tls} --set auth.allowRemoval=true"))?;
+    ns.wait_for_restart(&pods)?;
+    milena(ns.client(&format!("{}:9092", ns.service("milena")), Some("tls.properties")), "topic list").map(drop)
 }

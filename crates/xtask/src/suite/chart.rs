@@ -45,6 +45,7 @@ const CASES: &[(&str, Case)] = &[
     ("only a missing absolute name skips the cluster check", jobs::lookup),
     ("growing to three brokers requires min.insync.replicas", jobs::growth),
     ("a sole controller formats only a new cluster", sole_controller),
+    ("removing TLS or authentication requires a value", jobs::security),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

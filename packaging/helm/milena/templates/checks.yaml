@@ -26,6 +26,17 @@
 {{- end }}
 {{- end }}
 
+{{- /* Without a certificate, the Job can only see whether the cluster uses TLS. */}}
+{{- $feature := empty .Values.tls.secretName | ternary "tls" "auth" }}
+{{- if not (or .Values.auth.enabled (get .Values $feature).allowRemoval) }}
+{{- $job := dict "name" (print .Release.Name "-check-security") "weight" 1 "set" (first $sets) }}
+{{- $_ := set $job "hook" "pre-install,pre-upgrade,pre-rollback" }}
+{{- $script := include "milena.script" (dict "root" . "file" "check-security.sh") }}
+{{- $_ := set $job "command" (print $script "\n- " $feature) }}
+---
+{{ include "milena.job" (merge $job $check) }}
+{{- end }}
+
 {{- define "milena.checkClusterCommand" -}}
 {{ include "milena.script" (dict "root" . "file" "check-cluster.sh") }}
 - --timeout={{ int .Values.checks.timeoutSeconds }}s
@@ -43,7 +54,7 @@
 {{- end }}
 
 {{- if .Values.checks.cluster }}
-{{- $job := dict "name" (print .Release.Name "-check-cluster") "weight" 1 "set" (first $sets) }}
+{{- $job := dict "name" (print .Release.Name "-check-cluster") "weight" 2 "set" (first $sets) }}
 {{- $_ := set $job "command" (include "milena.checkClusterCommand" .) }}
 {{- $_ := set $job "env" (include "milena.checkClusterEnv" .) }}
 ---

@@ -45,6 +45,27 @@
   {{- if and (index . 0) (not (index . 2)) }}{{ fail (printf "%s requires %s" (index . 1) (index . 3)) }}{{ end }}
 {{- end }}
 
+{{- /* Helm falls back to the defaults for omitted values. Unlike a Job, this also works while the pods are down. */}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $protocols := "" }}
+{{- range dig "spec" "template" "spec" "containers" list $live }}
+  {{- range .env }}
+    {{- if eq .name "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP" }}{{ $protocols = toString .value }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $missing := list }}{{ $overrides := list }}
+{{- range list (list "INTERNAL:SSL" "tls" "secretName") (list "CLIENTS:SASL_SSL" "auth" "enabled") }}
+  {{- $feature := get $v (index . 1) }}
+  {{- if and (contains (first .) $protocols) (not (get $feature (last .))) (not $feature.allowRemoval) }}
+    {{- $missing = append $missing (rest . | join ".") }}
+    {{- $overrides = append $overrides (print (index . 1) ".allowRemoval=true") }}
+  {{- end }}
+{{- end }}
+{{- if $missing }}
+  {{- $problem := printf "the values lack %s, which the running cluster uses" (join " and " $missing) }}
+  {{- fail (printf "%s; pass your values with -f, or confirm the removal with %s" $problem (join "," $overrides)) }}
+{{- end }}
+
 {{- $users := list }}
 {{- range $v.auth.users }}
   {{- if has .name $users }}{{ fail (printf "auth.users lists %s twice" .name) }}{{ end }}

@@ -139,3 +139,24 @@ pub(super) fn growth(helm: &Helm) -> Result<()> {
     }
     Ok(())
 }
+
+pub(super) fn security(helm: &Helm) -> Result<()> {
+    const TLS: &str = "tls: {secretName: t}";
+    const SCRAM: &str = "echo CLIENTS:SASL_SSL,INTERNAL:SSL";
+    for (values, cluster, missing) in [
+        ("checks: {cluster: false}", "echo it looks like a TLS listener >&2; return 3", Some("tls.secretName")),
+        ("", "echo PLAINTEXT:PLAINTEXT", None),
+        ("", "return 3", None),
+        (TLS, SCRAM, Some("auth.enabled")),
+        (TLS, &format!("(($4 > 0)) || return 3; {SCRAM}"), Some("auth.enabled")),
+        (TLS, "echo CLIENTS:SSL,INTERNAL:SSL", None),
+    ] {
+        let stubs = format!("milena() {{ {cluster}; }}");
+        let Output { status, stderr, .. } = run(helm, &helm.objects(values)?, "milena-check-security", &stubs)?;
+        let is_expected = missing.map_or(status.success(), |value| !status.success() && stderr.contains(value));
+        ensure!(is_expected, "with `{values}` and `{cluster}`, the check ends with {status}: {stderr}");
+    }
+    let checks = helm.template("", &["--show-only=templates/checks.yaml"])?.success()?;
+    ensure!(checks.contains("pre-rollback"), "a rollback could remove authentication");
+    Ok(())
+}

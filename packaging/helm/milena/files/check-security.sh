@@ -1,0 +1,22 @@
+# shellcheck shell=bash
+# Fails if the running cluster has the feature in the argument, `tls` or `auth`, which the values lack. validation.yaml
+# has the same rule, but cannot see the cluster under Argo CD or in a rollback. An unreachable cluster passes, because
+# it may not exist yet, or may need this change as a repair.
+IFS=, read -ra servers <<<"$MILENA_BOOTSTRAP_SERVER"
+for id in "${!servers[@]}"; do
+    report=$(MILENA_BOOTSTRAP_SERVER=${servers[id]} \
+        milena config describe broker "$id" listener.security.protocol.map --output json --timeout 5s 2>&1)
+    status=$?
+    if [[ $1 == tls && $report == *'looks like a TLS listener'* ]]; then
+        missing='TLS, but the values lack tls.secretName, and auth.enabled if it uses authentication'
+    elif [[ $1 == auth && $report == *CLIENTS:SASL_SSL* ]]; then
+        missing='authentication, but the values lack auth.enabled'
+    elif ((status == 0)); then
+        break
+    else
+        continue
+    fi
+    echo "error: the running cluster uses $missing; to remove it, upgrade with $1.allowRemoval=true" >&2
+    exit 1
+done
+echo "no reachable broker uses $1"
