@@ -84,8 +84,10 @@ external:
   brokers: []
   # For NodePort: the API server's --service-node-port-range. No other Service may use the brokers' ports.
   nodePortRange: 30000-32767
-  # For LoadBalancer: the networks that may connect. Required without `auth`.
+  # For LoadBalancer: the networks that may connect.
   sourceRanges: []
+  # Without `auth` or `sourceRanges`, this must confirm that anyone who can reach the ports has full access.
+  allowAnonymous: false
 
 rack:
   # Spreads the pods over zones, and sets broker.rack from the pod's topology.kubernetes.io/zone label. Kubernetes adds

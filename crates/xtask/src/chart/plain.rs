@@ -132,7 +132,11 @@ pub(super) fn single_node(ns: &Namespace<'_>) -> Result<()> {
     let values = json!({
         "brokers": {"replicas": 1},
         "controllers": {"replicas": 1},
-        "external": {"type": "NodePort", "brokers": [{"host": "node.example.com", "port": 30094}]},
+        "external": {
+            "type": "NodePort",
+            "allowAnonymous": true,
+            "brokers": [{"host": "node.example.com", "port": 30094}],
+        },
         "web": {"enabled": true},
         "serviceAccount": {"create": true},
         "config": {"milena.web.name": r"a\b$(POD)"},

@@ -122,7 +122,10 @@ fn examples(helm: &Helm) -> Result<()> {
 fn invalid_values(helm: &Helm) -> Result<()> {
     for line in INVALID_VALUES.lines() {
         let (values, error) = line.split_once('\t').with_context(|| format!("no tab in `{line}`"))?;
-        let output = helm.template(values, &[])?;
+        // Otherwise this rule would hide the others for node ports.
+        let options: &[&str] =
+            if values.contains("allowAnonymous") { &[] } else { &["--set=external.allowAnonymous=true"] };
+        let output = helm.template(values, options)?;
         ensure!(!output.status.success() && output.stderr.contains(error), "`{values}` gives: {}", output.stderr);
     }
     Ok(())

@@ -20,6 +20,7 @@
   {{- end }}
 {{- end }}
 
+{{- $isAllowed := or $v.auth.enabled $v.external.allowAnonymous }}
 {{- /* Each rule has a value, its name, and the value that it requires with its name. */}}
 {{- range list
   (list $v.auth.enabled "auth.enabled" $v.tls.secretName "tls.secretName")
@@ -28,7 +29,8 @@
   (list $v.external.brokers "external.brokers" $v.external.type "external.type")
   (list $v.external.sourceRanges "external.sourceRanges" (eq $v.external.type "LoadBalancer") "the type LoadBalancer")
   (list (eq $v.external.type "LoadBalancer") "the type LoadBalancer"
-    (or $v.auth.enabled $v.external.sourceRanges) "auth.enabled or external.sourceRanges")
+    (or $isAllowed $v.external.sourceRanges) "auth.enabled, external.sourceRanges or external.allowAnonymous")
+  (list (eq $v.external.type "NodePort") "the type NodePort" $isAllowed "auth.enabled or external.allowAnonymous")
   (list $v.web.hosts "web.hosts" $v.web.enabled "web.enabled")
   (list $v.web.proxies "web.proxies" $v.web.enabled "web.enabled")
   (list $v.web.anonymous "web.anonymous" $v.web.enabled "web.enabled")
