@@ -161,6 +161,13 @@ pub(super) fn dedicated_controllers(ns: &Namespace<'_>) -> Result<()> {
     ns.wait_for_restart(&pods)?;
     let minimum = milena(admin(), "config describe topic numbers min.insync.replicas -o json")?;
     ensure!(minimum.contains("\"1\""), "the old value still applies: {minimum}");
+
+    step("a rollback restores the default");
+    let pods = ns.nodes()?;
+    ns.shell("helm rollback milena --timeout 5m")?;
+    ns.wait_for_restart(&pods)?;
+    let minimum = milena(admin(), "config describe topic numbers min.insync.replicas -o json")?;
+    ensure!(minimum.contains("\"2\""), "the upgrade's value still applies: {minimum}");
     load.finish()?.check()?;
     remove_authentication(ns)?;
     check_secrets(ns)

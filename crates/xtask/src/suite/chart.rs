@@ -46,6 +46,7 @@ const CASES: &[(&str, Case)] = &[
     ("growing to three brokers requires min.insync.replicas", jobs::growth),
     ("a sole controller formats only a new cluster", sole_controller),
     ("removing TLS or authentication requires a value", jobs::security),
+    ("a rollback restores the cluster's defaults", jobs::rollback),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

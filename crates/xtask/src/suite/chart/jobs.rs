@@ -160,3 +160,18 @@ pub(super) fn security(helm: &Helm) -> Result<()> {
     ensure!(checks.contains("pre-rollback"), "a rollback could remove authentication");
     Ok(())
 }
+
+pub(super) fn rollback(helm: &Helm) -> Result<()> {
+    for (values, expected) in [
+        ("provisioning: milena acl add", ["min.insync.replicas=2"].as_slice()),
+        (
+            "config: {min.insync.replicas: 1, milena.min.insync.racks: 2}",
+            &["milena.min.insync.racks=2", "min.insync.replicas=1"],
+        ),
+    ] {
+        let output = run(helm, &helm.objects(values)?, "milena-rollback", r#"milena() { echo "$*"; }"#)?.success()?;
+        let changes = output.lines().skip(1).map(|it| it.trim_start_matches("config alter broker default --set "));
+        ensure!(changes.eq(expected.iter().copied()), "with `{values}`, a rollback runs {output}");
+    }
+    Ok(())
+}
