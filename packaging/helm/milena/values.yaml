@@ -106,7 +106,7 @@ web:
   # The `secretName` and `key` of milena.web.session.key. Required with `auth`.
   sessionKey: {}
 
-# Resources for the Prometheus Operator. Port 9404 serves metrics in any case.
+# Resources for the Prometheus Operator. Port 9404 serves metrics in any case, to `networkPolicy.monitoring`.
 metrics:
   podMonitor: false
   # Milena's alert rules. Requires the PodMonitor.
@@ -146,6 +146,10 @@ serviceAccount:
 # Restricts the ports between nodes to this release's pods.
 networkPolicy:
   enabled: true
-  # The NetworkPolicy peers that may use ports 9092, 8081 and 9404, so include Prometheus. If empty, everyone may, even
-  # in a default-deny namespace. The port for external clients is always open.
+  # The NetworkPolicy peers that may use ports 9092 and 8081. If empty, everyone may, even in a default-deny namespace.
+  # The port for external clients is always open.
   clients: []
+  # The peers, such as Prometheus, that may use ports 9404 and 8081. Port 9404 has no authentication, even with `auth`.
+  # It serves no records, but reveals topic names, sizes and traffic, and can reveal groups, users, client IDs and
+  # client addresses. If empty, only this release's pods and the kubelet's probes can reach it.
+  monitoring: []

@@ -184,6 +184,11 @@ fn safety(helm: &Helm) -> Result<()> {
         let open = policy["ingress"][1]["ports"].to_string();
         let is_closed = policy["podSelector"] == all_nodes && !open.contains("9091") && !open.contains("9093");
         ensure!(is_closed && open.contains("9092"), "the NetworkPolicy opens the wrong ports: {open}");
+        let mut public = policy["ingress"].as_array().into_iter().flatten().filter(|rule| rule["from"].is_null());
+        ensure!(
+            !public.any(|rule| rule.to_string().contains("9404")),
+            "everyone can read topic names from the metrics"
+        );
     }
     Ok(())
 }

@@ -15,6 +15,9 @@ web:
   enabled: true
   sessionKey: {secretName: milena-secrets, key: session-key}
 metrics: {podMonitor: true, prometheusRule: true}
+networkPolicy:
+  monitoring:
+    - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
 config:
   message.max.bytes: 20971520
 provisioning: |

@@ -23,13 +23,21 @@ spec:
             matchLabels: {app: {{ .Release.Name }}-job}
     - ports:
         - port: 9092
-        - port: 9404
         {{- if .Values.web.enabled }}
         - port: 8081
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- /* Probes need no rule, because a NetworkPolicy never blocks a pod's own node. */}}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports:
+        - port: 9404
+        {{- if $.Values.web.enabled }}
+        - port: 8081
+        {{- end }}
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
     {{- if .Values.external.type }}
     # Kubernetes may rewrite the addresses of external clients, so no peer would match them.
     - ports:

@@ -43,6 +43,9 @@
   (list $v.serviceAccount.annotations "serviceAccount.annotations" $v.serviceAccount.create "serviceAccount.create")
   (list $v.serviceAccount.name "serviceAccount.name" (not $v.serviceAccount.create) "serviceAccount.create=false")
   (list $v.networkPolicy.clients "networkPolicy.clients" $v.networkPolicy.enabled "networkPolicy.enabled")
+  (list $v.networkPolicy.monitoring "networkPolicy.monitoring" $v.networkPolicy.enabled "networkPolicy.enabled")
+  (list (and $v.metrics.podMonitor $v.networkPolicy.enabled) "metrics.podMonitor"
+    $v.networkPolicy.monitoring "networkPolicy.monitoring, so that Prometheus can reach the pods")
 }}
   {{- if and (index . 0) (not (index . 2)) }}{{ fail (printf "%s requires %s" (index . 1) (index . 3)) }}{{ end }}
 {{- end }}

@@ -45,5 +45,7 @@ web:
 metrics: {podMonitor: true, prometheusRule: true, labels: {release: marker33}, consoleSecretName: marker34}
 provisioning: milena topic create marker35 --if-not-exists
 serviceAccount: {create: true, annotations: {role: marker36}}
-networkPolicy: {clients: [{podSelector: {matchLabels: {app: marker37}}}]}
+networkPolicy:
+  clients: [{podSelector: {matchLabels: {app: marker37}}}]
+  monitoring: [{podSelector: {matchLabels: {app: marker40}}}]
 jobs: {labels: {team: marker38}, annotations: {note: marker39}}
