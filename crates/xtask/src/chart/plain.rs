@@ -164,6 +164,17 @@ pub(super) fn single_node(ns: &Namespace<'_>) -> Result<()> {
     let grown = &format!(r"{grown} --set 'config.min\.insync\.replicas=1'");
     ns.helm("upgrade", grown)?;
     ns.wait_for_rollout(3)?;
+
+    step("a broker can be evicted, but the only controller cannot");
+    for (pod, expected) in [("milena-1", 201), ("milena-0", 429)] {
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+        let path = ns.kubelet.path(&format!("pods/{pod}/eviction?dryRun=All"));
+        ns.wait_for("the disruption budgets are current", || {
+            let (status, response) = ns.kubelet.api.request("POST", &path, &eviction)?;
+            ensure!(status == expected, "the eviction of {pod} got {response}");
+            Ok(())
+        })?;
+    }
     lose_sole_controller(ns, grown)
 }
 

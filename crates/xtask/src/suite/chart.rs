@@ -47,6 +47,7 @@ const CASES: &[(&str, Case)] = &[
     ("a sole controller formats only a new cluster", sole_controller),
     ("removing TLS or authentication requires a value", jobs::security),
     ("a rollback restores the cluster's defaults", jobs::rollback),
+    ("a sole controller or broker cannot be evicted", sole_budget),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
@@ -230,6 +231,23 @@ fn sole_controller(helm: &Helm) -> Result<()> {
         find(&objects, "ConfigMap", &json!("milena-started"))?;
         let set = find(&objects, "StatefulSet", &json!(set))?.to_string();
         ensure!(set.contains("milena-started"), "the controller does not read the ConfigMap");
+    }
+    Ok(())
+}
+
+fn sole_budget(helm: &Helm) -> Result<()> {
+    for (values, sole, others) in [
+        ("controllers: {replicas: 1}", "milena-0", 1),
+        ("controllers: {replicas: 1, dedicated: true}", "milena-controller-1000", 2),
+        ("{controllers: {dedicated: true}, brokers: {replicas: 1}}", "milena-0", 2),
+    ] {
+        let objects = helm.objects(values)?;
+        for (name, operator, available) in [("milena-sole", "In", 1), ("milena", "NotIn", others)] {
+            let budget = find(&objects, "PodDisruptionBudget", &json!(name))?;
+            let pods = json!({"key": "statefulset.kubernetes.io/pod-name", "operator": operator, "values": [sole]});
+            let selects = budget["selector"]["matchExpressions"].as_array().is_some_and(|all| all.contains(&pods));
+            ensure!(selects && budget["minAvailable"] == available, "with `{values}`, {name} is {budget}");
+        }
     }
     Ok(())
 }
