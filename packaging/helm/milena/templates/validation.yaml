@@ -120,6 +120,14 @@
   {{- end }}
 {{- end }}
 
+{{- $configs := include "milena.defaultConfig" (dict "root" . "set" (first $sets)) | fromYaml }}
+{{- $configs = mergeOverwrite $configs $config }}
+{{- $factor := int (get $configs "default.replication.factor") }}
+{{- if and (gt $factor 1) (ge (int (get $configs "min.insync.replicas")) $factor) }}
+  {{- $problem := printf "min.insync.replicas must be less than default.replication.factor, which is %d" $factor }}
+  {{- fail (print $problem ", or every restart stops writes; set it per topic if you need that") }}
+{{- end }}
+
 {{- range $set := $sets }}
   {{- $chartEnv := print (include "milena.nodeEnv" (dict "root" $ "set" $set)) "\n" (include "milena.clientEnv" $) }}
   {{- $names := list "POD" "NAMESPACE" "KAFKA_NODE_ID" "SERVICE" "CONTROLLER_IDS" "BROKERS" "SETS_MIN_ISR" }}
