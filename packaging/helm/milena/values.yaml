@@ -80,7 +80,7 @@ external:
   # NodePort or LoadBalancer.
   type: ""
   # One entry for each broker, in order: the `host` and `port` that it advertises, and optionally `annotations` for its
-  # Service. With NodePort, `port` is the node port.
+  # Service. With NodePort, `port` is the node port. Spare entries get no Service. Changing the list restarts the pods.
   brokers: []
   # For NodePort: the API server's --service-node-port-range. No other Service may use the brokers' ports.
   nodePortRange: 30000-32767

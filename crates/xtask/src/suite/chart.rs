@@ -48,6 +48,7 @@ const CASES: &[(&str, Case)] = &[
     ("removing TLS or authentication requires a value", jobs::security),
     ("a rollback restores the cluster's defaults", jobs::rollback),
     ("a sole controller or broker cannot be evicted", sole_budget),
+    ("removing a broker needs no other value", spare_addresses),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
@@ -249,6 +250,15 @@ fn sole_budget(helm: &Helm) -> Result<()> {
             ensure!(selects && budget["minAvailable"] == available, "with `{values}`, {name} is {budget}");
         }
     }
+    Ok(())
+}
+
+fn spare_addresses(helm: &Helm) -> Result<()> {
+    let brokers: Vec<_> = (0..4).map(|id| json!({"host": "a", "port": 30000 + id})).collect();
+    let values = json!({"external": {"type": "NodePort", "allowAnonymous": true, "brokers": brokers}});
+    let objects = helm.objects(&values.to_string())?;
+    find(&objects, "Service", &json!("milena-2-external"))?;
+    ensure!(find(&objects, "Service", &json!("milena-3-external")).is_err(), "the removed broker keeps its Service");
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 {{- $external := .Values.external }}
 {{- range $id, $broker := $external.brokers }}
+{{- if ge $id (int $.Values.brokers.replicas) }}{{ break }}{{ end }}
 ---
 apiVersion: v1
 kind: Service

@@ -77,7 +77,7 @@
   {{- $users = append $users .name }}
 {{- end }}
 
-{{- if and $v.external.type (ne (len (default list $v.external.brokers)) $brokers) }}
+{{- if and $v.external.type (lt (len (default list $v.external.brokers)) $brokers) }}
   {{- fail (printf "external.brokers needs one entry for each of the %d brokers" $brokers) }}
 {{- end }}
 {{- $addresses := list }}
