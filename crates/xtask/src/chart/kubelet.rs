@@ -165,13 +165,18 @@ impl<'a> Kubelet<'a> {
                 }
                 self.api.send("DELETE", &self.pod_path(&pod, ""), &json!({"gracePeriodSeconds": 0}))?;
                 break;
-            } else if let Some(is_success) = container.outcome()? {
+            } else if let Some(code) = container.outcome()? {
                 if self.state().may_exit == Some(name(&pod)) {
                     drop(container);
                     return self.wait_for_deletion(&pod);
                 }
                 ensure!(pod["spec"]["restartPolicy"] == "Never", "the node exited:\n{}", container.log_tail()?);
-                self.report(&pod, if is_success { "Succeeded" } else { "Failed" }, false, None)?;
+                // A Job's failure policy reads the exit code.
+                let state = json!({"terminated": {"exitCode": code}});
+                let statuses = json!([{"name": pod["spec"]["containers"][0]["name"], "state": state}]);
+                let status = json!({"status": {"containerStatuses": statuses}});
+                self.api.send("PATCH", &self.pod_path(&pod, "/status"), &status)?;
+                self.report(&pod, if code == 0 { "Succeeded" } else { "Failed" }, false, None)?;
                 break;
             } else if pod["spec"]["containers"][0]["startupProbe"].is_null() {
                 continue;

@@ -158,6 +158,12 @@ pub(super) fn single_node(ns: &Namespace<'_>) -> Result<()> {
         Ok(())
     })?;
 
+    step("a failing script is not retried");
+    let attempts = || ns.logs(|file| file.contains("-provisioning-") && file.ends_with(".log")).map(|logs| logs.len());
+    let earlier = attempts()?;
+    ns.helm_is_rejected("upgrade", "-f values.json --set 'provisioning=milena topic alter x --set a=b'", "error")?;
+    ensure!(attempts()? == earlier + 1, "the script ran {} times", attempts()? - earlier);
+
     step("growing to three brokers is rejected without min.insync.replicas");
     ns.helm_is_rejected("upgrade", "--set controllers.replicas=1,brokers.replicas=3", "min.insync.replicas")?;
     let grown = "--set controllers.replicas=1,brokers.replicas=3,serviceAccount.create=true";

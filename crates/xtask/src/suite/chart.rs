@@ -49,6 +49,7 @@ const CASES: &[(&str, Case)] = &[
     ("a rollback restores the cluster's defaults", jobs::rollback),
     ("a sole controller or broker cannot be evicted", sole_budget),
     ("removing a broker needs no other value", spare_addresses),
+    ("provisioning is retried only for unreachable brokers", jobs::retries),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];

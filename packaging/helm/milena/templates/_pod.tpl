@@ -104,7 +104,8 @@ securityContext:
 
 {{/*
 A Job that Helm runs as a hook. Also takes its `name`, `hook`, `weight` and `retries`, and as YAML its `command` and
-optionally `env`, `mounts` and `volumes`. A failed Job stays until the next attempt, so that its log can be read.
+optionally `env`, `mounts`, `volumes` and `failurePolicy`. A failed Job stays until the next attempt, so that its log
+can be read.
 */}}
 {{- define "milena.job" -}}
 {{- $job := set (omit . "set") "set" (include "milena.jobValues" . | fromJson) -}}
@@ -140,6 +141,10 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: {{ .retries }}
+  {{- with .failurePolicy }}
+  podFailurePolicy:
+    rules: {{- nindent 6 . }}
+  {{- end }}
   activeDeadlineSeconds: {{ add 1800 .root.Values.checks.timeoutSeconds }}
   template:
     metadata:

@@ -70,9 +70,14 @@ impl<'a> Container<'a> {
         Ok(())
     }
 
-    /// Whether the container has succeeded, or `None` while it runs.
-    pub(super) fn outcome(&mut self) -> Result<Option<bool>> {
-        Ok(self.attachment.as_mut().context("it has not started")?.try_wait()?.map(|status| status.success()))
+    /// The container's exit code, or `None` while it runs.
+    pub(super) fn outcome(&mut self) -> Result<Option<i32>> {
+        Ok(self
+            .attachment
+            .as_mut()
+            .context("it has not started")?
+            .try_wait()?
+            .map(|status| status.code().unwrap_or(-1)))
     }
 
     pub(super) fn log_tail(&self) -> Result<String> {

@@ -175,3 +175,13 @@ pub(super) fn rollback(helm: &Helm) -> Result<()> {
     }
     Ok(())
 }
+
+pub(super) fn retries(helm: &Helm) -> Result<()> {
+    let objects = helm.objects("provisioning: milena topic list")?;
+    let rules = &find(&objects, "Job", &json!("milena-provisioning"))?["podFailurePolicy"]["rules"];
+    let rule = json!({"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [3]}});
+    ensure!(list(rules).contains(&rule), "a failing script would run again");
+    let status = run(helm, &objects, "milena-provisioning", "milena() { [[ $2 != list ]] || return 3; }")?.status;
+    ensure!(status.code() == Some(3), "the script hides the command's exit code: {status}");
+    Ok(())
+}
