@@ -66,7 +66,8 @@ pub(super) fn production(ns: &Namespace<'_>) -> Result<()> {
     let admin = || ns.client("kafka-0.example.com:9094,kafka-1.example.com:9094", Some("admin.properties"));
     let load = Load::start(&admin)?;
 
-    step("upgrade under load, and provision again");
+    step("upgrade under load, and provision again after a topic has grown");
+    milena(admin(), "topic alter orders --partitions 8")?;
     let values = format!(r"{values} --set 'config.num\.partitions=4'");
     ns.helm("upgrade", &values)?;
     ensure!(ns.last_job_log()?.contains("orders already exists"), "the provisioning did not run again");

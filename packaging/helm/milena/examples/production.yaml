@@ -22,6 +22,6 @@ config:
   message.max.bytes: 20971520
 provisioning: |
   milena topic create orders --partitions 6 --if-not-exists
-  milena topic alter orders --partitions 6 --set retention.ms=30d
+  milena topic alter orders --set retention.ms=30d
   milena acl add User:app produce orders
   milena acl add User:app consume orders --group billing
