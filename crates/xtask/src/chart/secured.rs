@@ -58,6 +58,8 @@ pub(super) fn production(ns: &Namespace<'_>) -> Result<()> {
     let values = values("production.yaml");
     step("a misspelled config fails before anything is deployed");
     ns.helm_is_rejected("install", &format!(r"{values} --set 'config.num\.partitons=6'"), "KAFKA_NUM_PARTITONS")?;
+    let subject = format!("{values} --set auth.nodeSubject=CN=other");
+    ns.helm_is_rejected("upgrade --install", &subject, r#"set auth.nodeSubject to "CN=milena""#)?;
 
     step("install, and connect from inside and outside");
     ns.helm("upgrade --install", &values)?;

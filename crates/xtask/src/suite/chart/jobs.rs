@@ -50,7 +50,11 @@ pub(super) fn expiring_certificate(helm: &Helm) -> Result<()> {
         let output = run(helm, &objects, "milena-check-config", &stubs)?;
         ensure!(output.status.success() == passes, "the check ends with {} after:\n{findings}", output.status);
         ensure!(output.stdout.contains(&findings), "the log lacks the findings: {}", output.stdout);
+        ensure!(passes != output.stderr.contains("fails on warnings"), "the log ends with `{}`", output.stderr);
     }
+    let advice = "principal, User:CN=a,O=b, is not a super user; set KAFKA_SUPER_USERS=User:CN=c;User:CN=a,O=b";
+    let log = run(helm, &objects, "milena-check-config", &format!("exec() {{ echo '{advice}'; exit 1; }}"))?.stdout;
+    ensure!(log.ends_with("set auth.nodeSubject to \"CN=a,O=b\"\n"), "the advice is not a chart value: {log}");
     let output = run(helm, &objects, "milena-check-config", r#"exec() { echo "$*"; }"#)?.success()?;
     ensure!(output == "milena server --from-env --check\n", "the check runs {output}");
     Ok(())
