@@ -50,6 +50,7 @@ const CASES: &[(&str, Case)] = &[
     ("a sole controller or broker cannot be evicted", sole_budget),
     ("removing a broker needs no other value", spare_addresses),
     ("provisioning is retried only for unreachable brokers", jobs::retries),
+    ("the chart's alert rules are current", alerts),
     ("kubernetes.yaml is current", manifest),
     ("immutable fields match the released manifest", compatibility),
 ];
@@ -260,6 +261,18 @@ fn spare_addresses(helm: &Helm) -> Result<()> {
     let objects = helm.objects(&values.to_string())?;
     find(&objects, "Service", &json!("milena-2-external"))?;
     ensure!(find(&objects, "Service", &json!("milena-3-external")).is_err(), "the removed broker keeps its Service");
+    Ok(())
+}
+
+/// The chart has a copy, because every Helm command would warn about a symbolic link.
+fn alerts(helm: &Helm) -> Result<()> {
+    let (expected, copy) = (read("packaging/prometheus/alerts.yml")?, format!("{CHART}/files/alerts.yml"));
+    if env::var_os("UPDATE").is_some() {
+        fs::write(root().join(&copy), &expected)?;
+    }
+    ensure!(read(&copy)? == expected, "{copy} is outdated; run `UPDATE=1 cargo xtask test --only chart`");
+    let warnings = helm.template("", &[])?.stderr;
+    ensure!(warnings.is_empty(), "Helm warns: {warnings}");
     Ok(())
 }
 
