@@ -267,7 +267,7 @@ impl Log {
         }
         for segment in self.segments[..=at].iter().filter(|segment| segment.is_damaged()) {
             let is_skipped = |hole: &Hole| hole.offsets.start.max(self.start) < hole.offsets.end.min(behind);
-            // This is how a mirror asks whether the offsets that it cannot fetch are gone for good.
+            // This is how a mirror asks whether the offsets that it cannot fetch were compacted or await a repair.
             let holes = if timestamp == Timestamp(i64::MAX) { segment.holes() } else { segment.undated_holes() };
             if let Some(hole) = holes.into_iter().find(is_skipped) {
                 return Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole))));
