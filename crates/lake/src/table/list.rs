@@ -180,6 +180,8 @@ async fn print(tables: &[Value]) -> Result<()> {
             Value::Number(number) if key == "bytes" => human::size(number.as_i64().unwrap_or(i64::MAX)),
             Value::Number(number) => human::count(number.as_i64().unwrap_or(i64::MAX)),
             Value::String(text) => text.clone(),
+            // Only the cluster shows whether the topic has been replaced.
+            Value::Array(problems) if problems.is_empty() && table["behind"].is_null() => "?".to_owned(),
             Value::Array(problems) => problems.len().to_string(),
             _ if key == "committed" && !table["files"].is_null() => "never".to_owned(),
             _ => "?".to_owned(),
