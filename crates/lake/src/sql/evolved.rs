@@ -17,17 +17,18 @@ use super::{
     stored::Stored,
 };
 use crate::{
+    drift::NUMBERS_AS_TEXT,
     rows::{
         change::Mode,
         debezium::{AFTER, events_of, has_document},
         decode::Decoder,
         layout::{Layout, Meta, Values},
-        sample::Sample,
+        sample::{Sample, StoredNumbers},
     },
     table::{Census, Conversion, Converter, Entry, Offsets, Reader, Registry},
 };
 
-/// How many files at each end of a table are sampled for the fields of its MongoDB documents.
+/// How many files at each end of a table are sampled for what its strings hold.
 const SAMPLED_FILES: usize = 4;
 
 /// The types of whole values, given those of the rows of a table.
@@ -49,12 +50,57 @@ impl Stored {
         // A partition column only has to keep its type in the table itself.
         let fixed = BTreeSet::new();
         let (mut census, own) = Census::open(metadata, &own, decoder, &fixed)?;
+        if self.has_json_numbers(run, &census.sample, decoder).await? {
+            run.note(Some(self.warning(&self.offsets, NUMBERS_AS_TEXT)));
+        }
         run.user.sample_rest(topic, &self.offsets, access, &mut census.sample, decoder, &run.progress).await?;
         // An earlier attempt of the query may have met a record that the sample lacks.
         let records = run.user.widened(&topic.name, &Layout::new(of_records(mode, census.values(&own, &fixed))));
         let target = census.target(&own, records.keyed_view(mode).values)?;
         let conversion = Conversion::needed(&own, &target, &census, self.offsets.generation())?.map(Arc::new);
         Ok(Self { columns: target.columns, conversion, ..self.clone() })
+    }
+
+    /// Whether `milena table rewrite` would turn JSON text into numbers, judging by some of the rows.
+    async fn has_json_numbers(&self, run: &Run, sample: &Sample, decoder: &Decoder) -> Result<bool, SqlError> {
+        if !sample.may_have_json_numbers(decoder) || self.offsets.drift.accepted.contains(&NUMBERS_AS_TEXT.cause) {
+            return Ok(false);
+        }
+        let layout = Layout::of_table(self.columns.mode(), self.columns.values.with_only_json());
+        let (projection, mut stored) =
+            (self.projection(&layout, &Vec::from_iter(0..layout.field_count()))?, StoredNumbers::new());
+        self.sample_files(run, &projection.stored, |batch| {
+            stored.add_columns(&layout.values, projection.convert(batch)?.columns());
+            Ok(())
+        })
+        .await?;
+        Ok(sample.clone().redeclare_json_numbers(&stored, decoder))
+    }
+
+    /// Visits these columns of the first rows of the oldest and the newest files.
+    async fn sample_files(
+        &self,
+        run: &Run,
+        schema: &SchemaRef,
+        mut visit: impl FnMut(&RecordBatch) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
+        let engine = &run.user.engine;
+        let (is_all, mut files) = (engine.sample == options::Sample::All, self.manifests.files(&self.table).await?);
+        files.retain(Entry::is_data);
+        if !is_all && files.len() > 2 * SAMPLED_FILES {
+            files.drain(SAMPLED_FILES..files.len() - SAMPLED_FILES);
+        }
+        for file in &files {
+            let (file, batches) = ((file, &RoaringBitmap::new()), (schema, engine.limits.batch_bytes));
+            let mut reader = Reader::open(&self.table, file, (0, 1), batches).await?;
+            while let Some(batch) = reader.next().await? {
+                visit(&batch)?;
+                if !is_all {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Whether it is an append table of MongoDB change events.
@@ -70,24 +116,13 @@ impl Stored {
         access: Access,
         decoder: &Decoder,
     ) -> Result<Layout, SqlError> {
-        let (engine, mut sample) = (&run.user.engine, Sample::for_mode(Mode::Debezium, &[]));
-        let (is_all, schema) = (engine.sample == options::Sample::All, self.columns.arrow()?);
+        let (mut sample, schema) = (Sample::for_mode(Mode::Debezium, &[]), self.columns.arrow()?);
         let schema = Arc::new(schema.project(&[schema.index_of(AFTER)?])?);
-        let mut files = self.manifests.files(&self.table).await?;
-        files.retain(Entry::is_data);
-        if !is_all && files.len() > 2 * SAMPLED_FILES {
-            files.drain(SAMPLED_FILES..files.len() - SAMPLED_FILES);
-        }
-        for file in &files {
-            let (file, batches) = ((file, &RoaringBitmap::new()), (&schema, engine.limits.batch_bytes));
-            let mut reader = Reader::open(&self.table, file, (0, 1), batches).await?;
-            while let Some(batch) = reader.next().await? {
-                batch.column(0).as_string::<i32>().iter().flatten().for_each(|text| sample.push_document(text));
-                if !is_all {
-                    break;
-                }
-            }
-        }
+        self.sample_files(run, &schema, |batch| {
+            batch.column(0).as_string::<i32>().iter().flatten().for_each(|text| sample.push_document(text));
+            Ok(())
+        })
+        .await?;
         // The log's own ends also cover the newest rows of the table, which are at the end of a file.
         run.user.sample_rest(topic, &Offsets::default(), access, &mut sample, decoder, &run.progress).await?;
         Ok(run.user.widened(&topic.name, &Layout::new(events_of(sample.finish()))))

@@ -79,7 +79,7 @@ impl Part {
 
 /// How some columns of a layout are read from a table.
 pub(super) struct Projection {
-    stored: SchemaRef,
+    pub(super) stored: SchemaRef,
     route: Route,
     schema: SchemaRef,
 }

@@ -151,9 +151,6 @@ impl Table {
                     *stored = Arc::new(stored.evolved(run, &topic, access, &decoder).await?);
                     let layout = Layout::new(of_records(stored.columns.mode(), stored.columns.values.clone()));
                     let layout = layout.with_generation(stored.offsets.generation());
-                    if layout.values.has_json_numbers(&decoder) {
-                        run.note(Some(stored.warning(&stored.offsets, crate::drift::NUMBERS_AS_TEXT)));
-                    }
                     (Arc::new(layout), decoder, access)
                 }
                 _ => {

@@ -23,12 +23,16 @@ impl StoredNumbers {
     }
 
     pub(crate) fn add(&mut self, rows: &StoredRows) {
-        let found = match &rows.values {
+        self.add_columns(&rows.values, &rows.fields);
+    }
+
+    pub(crate) fn add_columns(&mut self, values: &Values, columns: &[ArrayRef]) {
+        let found = match values {
             Values::Decoded(Type::Struct(fields)) => {
-                let fields = fields.iter().zip(&rows.fields);
+                let fields = fields.iter().zip(columns);
                 Type::Struct(fields.map(|((name, of), array)| (name.clone(), stored_type(of, array))).collect())
             }
-            Values::Decoded(whole) => stored_type(whole, &rows.fields[0]),
+            Values::Decoded(whole) => stored_type(whole, &columns[0]),
             _ => return,
         };
         self.0 = std::mem::replace(&mut self.0, Type::Unknown).unite(found);
@@ -82,16 +86,17 @@ fn visit_scalars<const N: usize>(of: &mut Type, others: [&Type; N], visit: &mut 
 }
 
 impl Values {
-    /// Whether these types have JSON text where the subject declares a number.
-    pub(crate) fn has_json_numbers(&self, decoder: &Decoder) -> bool {
-        let Self::Decoded(own) = self else { return false };
-        let mut is_found = false;
-        for declared in decoder.declared() {
-            visit_scalars(&mut declared.clone(), [own], &mut |declared, [own]| {
-                is_found |= declared.is_number() && *own == Type::Json;
-            });
-        }
-        is_found
+    /// Only the fields that have JSON text anywhere.
+    pub(crate) fn with_only_json(&self) -> Self {
+        let Self::Decoded(Type::Struct(fields)) = self else { return self.clone() };
+        let has_json = |of: &Type| {
+            let mut is_found = false;
+            visit_scalars(&mut of.clone(), [], &mut |of, []| is_found |= *of == Type::Json);
+            is_found
+        };
+        let mut fields = fields.clone();
+        fields.retain(|_, of| has_json(of));
+        Self::Decoded(Type::Struct(fields))
     }
 }
 
@@ -120,16 +125,18 @@ impl Sample {
     }
 
     /// Declares a number in place of JSON text wherever neither the subject nor the stored values contradict that.
-    pub(crate) fn redeclare_json_numbers(&mut self, stored: &StoredNumbers, decoder: &Decoder) {
-        let subject = Self::for_mode(self.mode, decoder.declared());
+    /// Returns whether there was such a place.
+    pub(crate) fn redeclare_json_numbers(&mut self, stored: &StoredNumbers, decoder: &Decoder) -> bool {
+        let (subject, mut is_changed) = (Self::for_mode(self.mode, decoder.declared()), false);
         for (declared, subject) in [(&mut self.records, &subject.records), (&mut self.others, &subject.others)] {
             visit_scalars(declared, [subject, &stored.0], &mut |declared, [subject, stored]| {
                 let number = if *subject == Type::Unknown { stored } else { subject };
                 if *declared == Type::Json && number.is_number() && (stored.is_number() || *stored == Type::Unknown) {
-                    *declared = number.clone();
+                    (*declared, is_changed) = (number.clone(), true);
                 }
             });
         }
         self.last_declared = Type::Unknown;
+        is_changed
     }
 }
