@@ -212,7 +212,7 @@ impl<'a> TableRows<'a> {
         let columns = ViewColumns::new(&self.source.layout, &out.projection, &self.files.stored);
         let own = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Error, self.key_column()].into_iter();
         let own = own.chain((generation > 0).then_some(Meta::Generation)).map(Meta::name).collect::<Vec<_>>();
-        let mut may_be_stale = !mode.is_keyed() && !is_deleted(&self.source.topic);
+        let mut may_be_stale = !mode.is_keyed();
         let names = columns.names.iter().map(String::as_str).chain(own).collect::<Vec<_>>();
         let nullable = nulls::columns(&columns.layout, self.share.mode, &self.files.stored.columns);
         let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
@@ -241,7 +241,7 @@ impl<'a> TableRows<'a> {
             }
             if rows.num_rows() > 0 {
                 if std::mem::take(&mut may_be_stale) {
-                    self.warn_if_compacted(cluster).await;
+                    self.warn_of_append_table(cluster).await;
                 }
                 out.send(rows, scan.batch_rows()).await;
             }
@@ -249,23 +249,38 @@ impl<'a> TableRows<'a> {
         Ok(())
     }
 
-    /// An append table does not notice a tombstone that was compacted away before its writer came to it.
-    async fn warn_if_compacted(&self, cluster: &Cluster) {
+    /// An append table does not record its events' schemas, and does not notice a tombstone that was compacted away
+    /// before its writer came to it.
+    async fn warn_of_append_table(&self, cluster: &Cluster) {
+        let (topic, mode) = (&self.source.topic.name, self.share.mode);
+        let warning = if self.is_compacted(cluster).await {
+            format!(
+                "topic '{topic}' is compacted, so the rows that only its append table has may be stale\nThat table \
+                 misses the records that are compacted away while it is not synced."
+            )
+        } else if mode == Mode::Debezium {
+            format!(
+                "the rows that only the append table of topic '{topic}' has may be stale\nThat table does not track \
+                 the source's schema changes and snapshots."
+            )
+        } else {
+            return;
+        };
+        let advice =
+            format!("Run `milena table sync` with --mode {} to keep a table of the current rows.", mode.name());
+        self.source.run.note(Some(format!("{warning} {advice}")));
+    }
+
+    async fn is_compacted(&self, cluster: &Cluster) -> bool {
+        if is_deleted(&self.source.topic) {
+            return false;
+        }
         let topic = self.source.topic.name.as_str();
-        let is_compacted = match Admin::new(cluster.clone()).describe_topic_configs(&[topic], ["cleanup.policy"]).await
-        {
+        match Admin::new(cluster.clone()).describe_topic_configs(&[topic], ["cleanup.policy"]).await {
             Ok(configs) => configs.get(topic).is_some_and(|[policy]| policy.contains("compact")),
             // A query does not need the permission to describe configs.
             Err(_) => self.has_log_gaps,
-        };
-        self.source.run.note(is_compacted.then(|| {
-            format!(
-                "topic '{topic}' is compacted, so the rows that only its append table has may be stale\nThat table \
-                 misses the records that are compacted away while it is not synced. Run `milena table sync` with \
-                 --mode {} to keep a table of the current rows.",
-                self.share.mode.name()
-            )
-        }));
+        }
     }
 
     fn current(&self, batch: &RecordBatch, first: Place, out: &mut Output) -> BooleanArray {
