@@ -15,6 +15,10 @@
 //! Partitions are read in any order, so everything here gives the same result for any interleaving. Offsets order the
 //! events of one partition exactly, and timestamps order those of different partitions.
 //!
+//! A snapshot's last event proves only that its own partition has the earlier ones. If the connector crashes, it loses
+//! what it had buffered for the others, and nothing shows that. With several partitions, a row is therefore deleted
+//! only once two finished snapshots have lacked it.
+//!
 //! - [`Tracker`] observes events. `schemas` finds schema changes in them, and `snapshots` finds snapshots.
 //! - [`Drift`] is the result, which a table commits with its offsets.
 //!
@@ -26,7 +30,10 @@ mod snapshots;
 mod tests;
 mod tracker;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use serde::{Deserialize, Serialize};
 use tools_common::table_problem::{Cause, Fix, Kind, Problem};
@@ -117,6 +124,9 @@ pub(crate) struct Drift {
     marks: Vec<Mark>,
     #[serde(skip_serializing_if = "Snapshots::is_empty")]
     snapshots: Snapshots,
+    /// The timestamps of the last two finished snapshots that left stale rows, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    finished: Vec<RangeInclusive<i64>>,
     /// For each partition that was truncated, the offset below which two rows may have the same offset.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     reused: BTreeMap<i32, i64>,
@@ -143,6 +153,11 @@ pub(crate) enum NoSnapshot {
     Unfinished,
     #[error("the topic combines several source tables, and a snapshot may not include all of them")]
     SeveralTables,
+    #[error(
+        "the topic has several partitions, so a crash of the connector could have lost a part of the snapshot \
+         unnoticed; take another snapshot, and wait until it is synced"
+    )]
+    Unconfirmed,
 }
 
 impl Drift {
@@ -224,14 +239,29 @@ impl Drift {
         }
     }
 
-    /// Forgets a snapshot that has replaced every row, because each commit repeats this state. The table must have all
-    /// records that the topic had at the time of the `earlier` state, and so every event of a snapshot finished by
-    /// then.
-    pub(crate) fn forget_snapshot_finished_in(&mut self, earlier: &Self) {
-        if !self.has_stale_rows && earlier.finished_snapshot().is_some() && self.boundary() == earlier.boundary() {
+    /// The table has all records that the topic had at the time of the `earlier` state, and so every event of a
+    /// snapshot finished by then.
+    pub(crate) fn caught_up(&mut self, earlier: &Self) {
+        if self.has_stale_rows {
+            return self.remember_finished_snapshot();
+        }
+        self.finished.clear();
+        // The snapshot has replaced every row, and each commit repeats this state.
+        if earlier.finished_snapshot().is_some() && self.boundary() == earlier.boundary() {
             self.snapshots.forget();
             self.reused.clear();
         }
+    }
+
+    fn remember_finished_snapshot(&mut self) {
+        let Some(times) = self.finished_snapshot().map(|it| it.started_at..=it.latest_time()) else { return };
+        // Any that overlaps it is the same snapshot, seen before all of its partitions were.
+        let previous = self.finished_before(*times.start()).cloned();
+        self.finished = previous.into_iter().chain([times]).collect();
+    }
+
+    fn finished_before(&self, time: i64) -> Option<&RangeInclusive<i64>> {
+        self.finished.iter().rfind(|times| *times.end() < time)
     }
 
     /// The rows that may be stale.
@@ -259,23 +289,33 @@ impl Drift {
     }
 
     /// The rows that the source no longer had at the latest snapshot, and the timestamp of that snapshot's last event.
-    pub(crate) fn prunable(&self) -> Result<(Boundary, i64), NoSnapshot> {
+    pub(crate) fn prunable(&self, partitions: usize) -> Result<(Boundary, i64), NoSnapshot> {
         self.snapshots.latest().ok_or(NoSnapshot::NotTaken)?;
         let snapshot = self.finished_snapshot().ok_or(NoSnapshot::Unfinished)?;
         if self.snapshots.combines_tables {
             return Err(NoSnapshot::SeveralTables);
         }
-        Ok((self.boundary_of(&snapshot), snapshot.latest_time()))
+        let mut boundary = self.boundary_of(&snapshot);
+        if partitions > 1 {
+            let previous = self.finished_before(snapshot.started_at).ok_or(NoSnapshot::Unconfirmed)?;
+            boundary.only_before = Some(*previous.start());
+        }
+        Ok((boundary, snapshot.latest_time()))
     }
 
-    /// The stale rows of a keyed table, or those that an append table has lost in a failover, have been deleted.
-    pub(crate) fn pruned(&mut self, mode: Mode) {
+    /// The prunable rows of a keyed table, or those that an append table has lost in a failover, have been deleted.
+    pub(crate) fn pruned(&mut self, mode: Mode, has_other_stale_rows: bool) {
         self.marks.retain(|mark| mode.is_keyed() || mark.cause != Cause::Failover);
-        self.has_stale_rows = self.marks.iter().any(|mark| mark.leaves_stale_rows());
+        self.has_stale_rows = has_other_stale_rows || self.marks.iter().any(|mark| mark.leaves_stale_rows());
+        // Pruning has required that the table has all of the latest snapshot, which the next one can then confirm.
+        self.finished.clear();
+        if self.has_stale_rows {
+            self.remember_finished_snapshot();
+        }
     }
 
     /// Sorted, and at most one for stale rows.
-    pub(crate) fn problems(&self, mode: Mode) -> Vec<Problem> {
+    pub(crate) fn problems(&self, mode: Mode, partitions: usize) -> Vec<Problem> {
         let problem = |kind, mark: &Mark| Problem { kind, cause: mark.cause, fix: mark.fix(mode) };
         let missing = self.marks.iter().filter(|mark| mark.leaves_missing_rows(mode));
         let mut problems = missing.map(|mark| problem(Kind::MissingRows, mark)).collect::<BTreeSet<_>>();
@@ -287,9 +327,10 @@ impl Drift {
             let is_open =
                 |mark: &&Mark| mark.leaves_stale_rows() && !snapshot.as_ref().is_some_and(|it| it.follows(**mark));
             let latest = self.marks.iter().filter(is_open).max_by_key(|mark| mark.at.timestamp);
-            let (cause, fix) = match (latest, self.prunable()) {
+            let (cause, fix) = match (latest, self.prunable(partitions)) {
                 (Some(mark), _) => (mark.cause, mark.fix(mode)),
                 (None, Ok(_)) => (Cause::NotInSnapshot, Fix::Prune),
+                (None, Err(NoSnapshot::Unconfirmed)) => (Cause::NotInSnapshot, Fix::RepeatSnapshot),
                 (None, Err(NoSnapshot::SeveralTables)) => (Cause::NotInSnapshot, Fix::Dismiss),
                 (None, Err(_)) => (Cause::SnapshotUnfinished, Fix::AwaitSnapshot),
             };
@@ -309,12 +350,17 @@ pub(crate) struct Boundary {
     /// For the partitions with events of that snapshot, the offset from which offsets decide.
     ordered_from: BTreeMap<i32, i64>,
     schema_changes: Vec<Position>,
+    /// If set, rows from this time on are not covered, whatever the other fields say.
+    only_before: Option<i64>,
 }
 
 impl Boundary {
     /// `None` stands for a row whose record is not in the current topic, which is older than all that are.
     pub(crate) fn covers(&self, row: Option<Position>) -> bool {
         let Some(row) = row else { return !self.offsets.is_empty() };
+        if self.only_before.is_some_and(|time| row.timestamp >= time) {
+            return false;
+        }
         let is_ordered = self.ordered_from.get(&row.partition).is_some_and(|start| row.offset >= *start);
         self.offsets.get(&row.partition).is_some_and(|end| row.offset < *end)
             || !is_ordered && self.snapshot_time.is_some_and(|time| row.timestamp < time)

@@ -61,6 +61,7 @@ pub enum Cause {
 pub enum Fix {
     Snapshot,
     AwaitSnapshot,
+    RepeatSnapshot,
     SetKeyColumns,
     Prune,
     DeleteOldRows,
@@ -166,6 +167,10 @@ impl Problem {
         match self.fix {
             Fix::Snapshot => format!("Take {snapshot}"),
             Fix::AwaitSnapshot => format!("Wait until it has finished. If it was interrupted, take {snapshot}"),
+            Fix::RepeatSnapshot => format!(
+                "With several partitions, a crash of the connector can lose a part of a snapshot unnoticed, so a row \
+                 must be absent from two. Once more, take {snapshot}"
+            ),
             Fix::SetKeyColumns => {
                 format!("Add a primary key or set the connector's message.key.columns, then take {snapshot}")
             }

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use tools_common::table_problem::{
     Cause::{self, *},
+    Fix,
     Kind::{self, *},
 };
 
@@ -84,8 +85,25 @@ impl Source {
 
     fn synced(&self) -> Table {
         let mut table = Table::default();
-        table.commit(&self.log);
+        self.sync(&mut table);
         table
+    }
+
+    /// A round that reaches the end of every partition.
+    fn sync(&self, table: &mut Table) {
+        let earlier = table.drift.clone();
+        table.partitions = self.partitions as usize;
+        table.commit(&self.log);
+        table.drift.caught_up(&earlier);
+    }
+
+    /// Takes as many snapshots as the table asks for, and prunes it. Returns the remaining keys.
+    fn repair(&mut self, table: &mut Table, ids: &[i32]) -> Result<Vec<i64>, NoSnapshot> {
+        for _ in 0..self.partitions.min(2) {
+            self.snapshot(ids);
+            self.sync(table);
+        }
+        if table.problems().is_empty() { Ok(table.keys()) } else { table.prune() }
     }
 }
 
@@ -96,6 +114,7 @@ struct Table {
     schemas: Schemas,
     next: BTreeMap<i32, i64>,
     rows: BTreeMap<Vec<u8>, Position>,
+    partitions: usize,
 }
 
 impl Table {
@@ -143,16 +162,26 @@ impl Table {
     }
 
     fn problems(&self) -> Vec<(Kind, Cause)> {
-        self.drift.problems(Mode::Debezium).into_iter().map(|problem| (problem.kind, problem.cause)).collect()
+        let problems = self.drift.problems(Mode::Debezium, self.partitions);
+        problems.into_iter().map(|problem| (problem.kind, problem.cause)).collect()
     }
 
     /// Returns the remaining keys.
     fn prune(&mut self) -> Result<Vec<i64>, NoSnapshot> {
-        let (boundary, _) = self.drift.prunable()?;
-        self.rows.retain(|_, row| !boundary.covers(Some(*row)));
-        self.drift.pruned(Mode::Debezium);
+        let (prunable, stale) = (self.drift.prunable(self.partitions)?.0, self.drift.boundary());
+        self.rows.retain(|_, row| !prunable.covers(Some(*row)));
+        self.drift.pruned(Mode::Debezium, self.rows.values().any(|row| stale.covers(Some(*row))));
+        Ok(self.keys())
+    }
+
+    /// The keys that the latest snapshot has replaced, whether or not that is enough to delete the others.
+    fn current_keys(&self) -> Result<Vec<i64>, NoSnapshot> {
+        Self { partitions: 1, ..self.clone() }.prune()
+    }
+
+    fn keys(&self) -> Vec<i64> {
         let id = |key: &Vec<u8>| serde_json::from_slice::<BTreeMap<String, i64>>(key).unwrap().into_values().sum();
-        Ok(self.rows.keys().map(id).collect())
+        self.rows.keys().map(id).collect()
     }
 }
 
@@ -246,8 +275,33 @@ fn a_second_snapshot_shows_the_deleted_rows_even_at_the_same_position() {
         source.snapshot(ids);
         table.commit(&source.log);
         assert_eq!(table.problems(), [(StaleRows, NotInSnapshot)]);
-        assert_eq!(table.prune(), Ok(ids.iter().map(|id| i64::from(*id)).collect()));
-        assert_eq!(table.problems(), []);
+        let keys = Ok(ids.iter().map(|id| i64::from(*id)).collect());
+        assert_eq!(table.current_keys(), keys);
+        assert_eq!((source.repair(&mut table, ids), table.problems()), (keys, vec![]));
+    }
+}
+
+#[test]
+fn a_snapshot_that_has_lost_the_end_of_a_partition_deletes_no_live_row() {
+    let fix = |table: &Table| table.drift.problems(Mode::Debezium, 2).first().map(|problem| problem.fix);
+    // In the second case, the table never sees an event of that partition's snapshot.
+    for arrived in [&[0, 1, 2, 4][..], &[0, 2, 4]] {
+        let mut source = Source::new(2);
+        source.stream("c", &[0, 1, 2, 3, 4, 5, 6]);
+        let mut table = source.synced();
+        source.snapshot(arrived);
+        source.sync(&mut table);
+        assert_eq!((fix(&table), table.prune()), (Some(Fix::RepeatSnapshot), Err(NoSnapshot::Unconfirmed)));
+
+        // Rows 5 and 6 were deleted. The second snapshot loses the end of the other partition.
+        source.snapshot(&[0, 1, 3]);
+        source.sync(&mut table);
+        assert_eq!((fix(&table), table.prune()), (Some(Fix::Prune), Ok(vec![0, 1, 2, 3, 4])));
+        assert_eq!(fix(&table), Some(Fix::RepeatSnapshot));
+
+        source.snapshot(&[0, 1, 2, 3]);
+        source.sync(&mut table);
+        assert_eq!((table.prune(), fix(&table)), (Ok(vec![0, 1, 2, 3]), None));
     }
 }
 
@@ -305,7 +359,7 @@ fn the_threads_of_a_parallel_snapshot_may_have_their_own_positions() {
             source.lsn = lsn;
             source.send("r", id, marker);
         }
-        assert_eq!(source.synced().prune(), Ok(vec![1, 2, 3, 4, 5]), "{partitions} partitions");
+        assert_eq!(source.synced().current_keys(), Ok(vec![1, 2, 3, 4, 5]), "{partitions} partitions");
     }
 }
 
@@ -328,7 +382,7 @@ fn a_snapshot_of_mongodb_has_no_first_marker() {
         source.stream("c", &[0, 1, 2, 3]);
         for _ in 0..2 {
             [(1, "true"), (2, "true"), (3, "last")].into_iter().for_each(|(id, marker)| source.send("r", id, marker));
-            assert_eq!(source.synced().prune(), Ok(vec![1, 2, 3]));
+            assert_eq!(source.synced().current_keys(), Ok(vec![1, 2, 3]));
         }
     }
 }
@@ -448,6 +502,7 @@ enum Step {
     Snapshot,
     /// The writer reads one partition.
     Commit(i32),
+    Sync,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -460,6 +515,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => key().prop_map(Step::LoseDelete),
         1 => Just(Step::Snapshot),
         4 => key().prop_map(Step::Commit),
+        1 => Just(Step::Sync),
     ];
     prop::collection::vec(step, 0..24)
 }
@@ -503,20 +559,20 @@ proptest! {
                     let own = source.log.iter().filter(|it| it.at.partition == partition % partitions);
                     table.commit(&Vec::from_iter(own.cloned()));
                 }
+                Step::Sync => source.sync(&mut table),
             }
             sent.extend(rows.clone());
         }
-        table.commit(&source.log);
+        source.sync(&mut table);
         let is_right = sent == rows && rows.values().all(|row| *row == version);
         prop_assert!(is_right || !table.problems().is_empty(), "silently wrong");
         prop_assert!(!is_right || partitions > 1 || table.problems().is_empty(), "{:?}", table.problems());
-        if let Ok(kept) = table.clone().prune() {
+        if let Ok(kept) = table.current_keys() {
             prop_assert!(rows.keys().all(|key| kept.contains(&i64::from(*key))), "a live row was pruned");
         }
 
-        source.snapshot(&Vec::from_iter(rows.keys().copied()));
-        table.commit(&source.log);
-        prop_assert_eq!(table.prune(), Ok(rows.keys().map(|key| i64::from(*key)).collect()));
+        let kept = source.repair(&mut table, &Vec::from_iter(rows.keys().copied()));
+        prop_assert_eq!(kept, Ok(rows.keys().map(|key| i64::from(*key)).collect()));
         prop_assert_eq!(table.problems(), []);
     }
 }

@@ -256,6 +256,11 @@ impl Offsets {
         self.mirrors.failovers.values_mut().for_each(|failover| failover.is_dismissed = true);
     }
 
+    /// How many partitions the table knows. The topic may have more.
+    pub(super) fn partitions(&self) -> usize {
+        self.next.len()
+    }
+
     /// The next offset of each partition.
     pub(super) fn all(&self) -> Vec<i64> {
         self.next.iter().map(|next| next.offset.0).collect()

@@ -70,7 +70,7 @@ impl Change {
 impl Offsets {
     /// The problems that were committed with these offsets.
     pub(crate) fn problems(&self, mode: Mode) -> Vec<Problem> {
-        let mut problems = self.drift.problems(mode);
+        let mut problems = self.drift.problems(mode, self.partitions());
         if let Some(progress) = &self.keyed {
             let stopped = Problem { kind: Kind::Stopped, cause: Cause::Truncate, fix: Fix::RebuildTopic };
             let unverified = Problem { kind: Kind::StaleRows, cause: Cause::MissedTombstones, fix: Fix::Sync };

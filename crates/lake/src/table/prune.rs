@@ -3,7 +3,8 @@
 use std::io::{self, Write as _};
 
 use anyhow::{Result, bail};
-use client::Cluster;
+use client::{Cluster, cluster::Topic};
+use roaring::RoaringBitmap;
 use serde_json::{Value, json};
 use tools_common::{
     human::{self, counted},
@@ -12,7 +13,7 @@ use tools_common::{
 };
 
 use super::{
-    Catalog, Manifests, Offsets, Table, TableError,
+    Catalog, Entry, Manifests, Offsets, Table, TableError,
     commit::{Base, Change},
     keyed::{Keyed, Resources, Selection},
     list::{self, Consent},
@@ -28,9 +29,9 @@ const ATTEMPTS_MAX: usize = 50;
 const MEMORY_BYTES: usize = 256 << 20;
 
 /// The rows to delete, and for a snapshot, the timestamp of its last event.
-fn selection(table: &Table, offsets: &Offsets) -> Result<(Selection, Option<i64>), TableError> {
+fn selection(table: &Table, offsets: &Offsets, partitions: usize) -> Result<(Selection, Option<i64>), TableError> {
     let why = match table.mode()? {
-        Mode::Debezium => match offsets.drift.prunable() {
+        Mode::Debezium => match offsets.drift.prunable(partitions) {
             Ok((boundary, ended_at)) => return Ok((Selection::Within(boundary), Some(ended_at))),
             Err(why) => why.to_string(),
         },
@@ -40,17 +41,24 @@ fn selection(table: &Table, offsets: &Offsets) -> Result<(Selection, Option<i64>
     Err(TableError::Invalid(format!("cannot prune table '{}': {why}", table.name)))
 }
 
-/// The last event of a snapshot says nothing about the events in other partitions.
-async fn check_synced(table: &Table, offsets: &Offsets, ended_at: i64, target: &Target) -> Result<()> {
-    let (name, cluster) = (&table.name, Cluster::connect(target.options.clone().with_failover()).await?);
+/// The rows to delete, and the number of partitions for which that holds.
+async fn plan(table: &Table, offsets: &Offsets, target: &Target) -> Result<(Selection, usize)> {
+    let (planned, ended_at) = selection(table, offsets, offsets.partitions())?;
+    let Some(ended_at) = ended_at else { return Ok((planned, offsets.partitions())) };
+    let cluster = Cluster::connect(target.options.clone().with_failover()).await?;
     let topic = list::topic_of(table, &cluster).await?;
     table.check_not_stopped()?;
     table.check(&topic)?;
+    check_synced(&table.name, offsets, ended_at, &cluster, &topic).await?;
+    Ok((selection(table, offsets, topic.partitions.len())?.0, topic.partitions.len()))
+}
+
+/// The last event of a snapshot says nothing about the events in other partitions.
+async fn check_synced(name: &str, offsets: &Offsets, ended_at: i64, cluster: &Cluster, topic: &Topic) -> Result<()> {
     if topic.partitions.len() == 1 || offsets.keyed.as_ref().is_some_and(|progress| progress.current_at > ended_at) {
         return Ok(());
     }
-    let logs =
-        sql::logs(&cluster, &topic.name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
+    let logs = sql::logs(cluster, &topic.name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
     if let Some(log) = logs.iter().find(|log| offsets.get(log.partition).offset < log.offsets.end) {
         bail!(
             "cannot prune table '{name}': partition {} may have snapshot events that are not synced; wait until \
@@ -83,21 +91,34 @@ fn changed_meanwhile() -> TableError {
     TableError::Invalid("no changes were made: the table's problems have changed; run the command again".to_owned())
 }
 
-/// Deletes the planned rows that are still live, and returns how many those are.
-async fn delete(base: Base<'_>, keyed: &mut Keyed, planned: &Selection) -> Result<u64, TableError> {
+fn count(rows: &[(Entry, RoaringBitmap)]) -> u64 {
+    rows.iter().map(|(_, rows)| rows.len()).sum()
+}
+
+/// Deletes the planned rows that are still live. `None` if there are none, and no problem either.
+async fn delete(
+    base: Base<'_>,
+    keyed: &mut Keyed,
+    planned: &Selection,
+    partitions: usize,
+) -> Result<Option<Change>, TableError> {
     let generation = Offsets::of(&base.table.metadata)?.generation();
-    let change = commit(base, async |base, mut offsets| {
+    commit(base, async |base, mut offsets| {
         if !may_have_rows(base.table, &offsets)? {
             return Ok(None);
         }
-        if selection(base.table, &offsets)?.0 != *planned || offsets.generation() != generation {
+        if selection(base.table, &offsets, partitions.max(offsets.partitions()))?.0 != *planned
+            || offsets.generation() != generation
+        {
             return Err(changed_meanwhile());
         }
         let rows = keyed.select(base, planned, usize::MAX).await?;
-        offsets.drift.pruned(base.table.mode()?);
+        let (mode, stale) = (base.table.mode()?, Selection::Within(offsets.drift.boundary()));
+        let has_others = mode.is_keyed() && count(&keyed.select(base, &stale, usize::MAX).await?) > count(&rows);
+        offsets.drift.pruned(mode, has_others);
         keyed.delete_rows(base, rows, offsets).await.map(Some)
-    });
-    Ok(change.await?.map_or(0, |change| change.deleted_rows))
+    })
+    .await
 }
 
 fn may_have_rows(table: &Table, offsets: &Offsets) -> Result<bool, TableError> {
@@ -114,23 +135,19 @@ pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, target: &Target,
         let text = format!("Table {name} has no rows to prune. No changes were made.");
         return consent.print(&result(0, false, false), &text);
     }
-    let (planned, ended_at) = selection(table, &offsets)?;
-    if let Some(ended_at) = ended_at {
-        check_synced(table, &offsets, ended_at, target).await?;
-    }
+    let (planned, partitions) = plan(table, &offsets, target).await?;
     let base = Base { catalog, manifests: &manifests, table };
     let mut keyed = Keyed::new(Resources::new(Sizes::new(MEMORY_BYTES)));
-    let rows = keyed.select(base, &planned, usize::MAX).await?.iter().map(|(_, rows)| rows.len()).sum::<u64>();
+    let rows = count(&keyed.select(base, &planned, usize::MAX).await?);
     if !consent.is_json && rows == 0 {
-        writeln!(io::stdout(), "Table {name} has no rows to prune, so this only clears its problem.")?;
+        writeln!(io::stdout(), "Table {name} has no rows to prune, so this only updates its problems.")?;
     } else if !consent.is_json {
         let mut described = json!({});
         list::describe(table, &mut described).await?;
         let total = described["rows"].as_i64().map(|all| format!(" of {}", counted(all, "row")));
         let what = match planned {
             Selection::Within(_) => {
-                "that the latest Debezium snapshot did not replace. If it was filtered, or the connector crashed \
-                 during it, the source may still have them"
+                "that the latest Debezium snapshot did not replace. If it was filtered, the source may still have them"
             }
             Selection::LostInFailover => "whose records never reached the mirror. The table may have their only copy",
         };
@@ -141,14 +158,18 @@ pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, target: &Target,
     if !consent.is_given("Prune the table?")? {
         return consent.print(&result(rows, true, false), "No changes were made.");
     }
-    let deleted = delete(base, &mut keyed, &planned).await?;
-    let text = format!("Deleted {} from table {name}.", counted(deleted as i64, "row"));
+    let change = delete(base, &mut keyed, &planned, partitions).await?.unwrap_or_default();
+    let (deleted, mode) = (change.deleted_rows, table.mode()?);
+    let mut text = format!("Deleted {} from table {name}.", counted(deleted as i64, "row"));
+    for problem in change.offsets.iter().flat_map(|it| it.drift.problems(mode, partitions)) {
+        text += &format!("\nThe table still {}.\n{}", problem.describe(), problem.advice(name));
+    }
     consent.print(&result(deleted, true, true), &text)
 }
 
 /// A stopped table and a pending rewrite cannot be accepted, because they affect future records too.
 async fn dismissible(base: Base<'_>, offsets: &Offsets) -> Result<Vec<Problem>, TableError> {
-    let mut all = offsets.drift.problems(base.table.mode()?);
+    let mut all = offsets.drift.problems(base.table.mode()?, offsets.partitions());
     all.extend(problems::of_files(base).await?.into_iter().filter(|problem| problem.cause != Cause::RewritePending));
     Ok(all)
 }

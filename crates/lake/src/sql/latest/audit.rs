@@ -15,6 +15,7 @@ use crate::{
 #[derive(Debug)]
 pub(in crate::sql) struct Audit {
     topic: String,
+    partitions: usize,
     mode: Mode,
     /// The keyed table that the log continues, and its state.
     table: Option<Arc<Stored>>,
@@ -34,7 +35,8 @@ impl Audit {
         let table = source.stored.clone().filter(|stored| stored.columns.mode().is_keyed());
         let start = table.as_ref().map(|it| it.table.tracker(&it.offsets)).transpose()?.unwrap_or_default();
         let findings = Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new() });
-        Ok(Self { topic: source.topic.name.clone(), mode: source.layout.mode, table, start, findings })
+        let (topic, partitions) = (source.topic.name.clone(), source.topic.partitions.len());
+        Ok(Self { topic, partitions, mode: source.layout.mode, table, start, findings })
     }
 
     /// For the part of a log that comes after the table.
@@ -76,7 +78,7 @@ impl Audit {
         let Some(stored) = &self.table else {
             let warning =
                 |it: Problem| format!("the result for topic '{}' {}\n{}", self.topic, it.describe(), advice(it));
-            return drift.problems(self.mode).into_iter().map(warning).collect();
+            return drift.problems(self.mode, self.partitions).into_iter().map(warning).collect();
         };
         let mut offsets = stored.offsets.clone();
         offsets.drift = drift;

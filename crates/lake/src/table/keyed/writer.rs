@@ -115,7 +115,7 @@ impl Writer {
             drift.mark_duplicates((0..).zip(ends).map(|(partition, end)| noticed(partition, Offset(end))));
         }
         if is_complete {
-            drift.forget_snapshot_finished_in(&earlier);
+            drift.caught_up(&earlier);
         }
         Ok(())
     }

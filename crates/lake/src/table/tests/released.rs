@@ -144,6 +144,6 @@ fn the_end_of_a_snapshot_that_a348d4ba_began_does_not_allow_pruning() {
         let snapshot = Some(SnapshotEvent { marker: Marker::Last, position: "1" });
         let event = event::Event { snapshot, ..Default::default() };
         tracker.observe(Position { partition, offset, timestamp: 1 }, Change::Upsert(b"5"), &event);
-        assert_eq!(tracker.finish().0.prunable().err(), Some(NoSnapshot::Unfinished), "partition {partition}");
+        assert_eq!(tracker.finish().0.prunable(1).err(), Some(NoSnapshot::Unfinished), "partition {partition}");
     }
 }

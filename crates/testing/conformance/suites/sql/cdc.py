@@ -99,15 +99,29 @@ class Pipeline:
         return problems
 
     def follow_advice(self, table: str) -> None:
-        if any(problem["fix"] != "prune" for problem in self.problems(table)):
+        def fixes() -> list[str]:
+            return [problem["fix"] for problem in self.problems(table)]
+
+        def take_snapshot() -> None:
+            before = snapshots()
             self.worker.request_snapshot(f"{self.schema}.{table}")
+            self.worker.until(f"the snapshot of {table} ends", lambda: snapshots() > before)
+
+        def snapshots() -> int:
+            query = f'SELECT count(*) FROM raw."{self.topic(table)}" WHERE kafka_value::text LIKE \'%"snapshot":"last%\''
+            return int(self.site.values(query)[0])
+
+        if fixes() != ["prune"]:
+            take_snapshot()
 
         def is_repaired() -> bool:
             sync(self.site, *self.writer)
-            if [problem["fix"] for problem in self.problems(table)] == ["prune"]:
+            if fixes() == ["prune"]:
                 connect.run_commands(
                     self.site, connect.block("table prune").replace("shop_public_accounts_latest", self.name(table))
                 )
+            if fixes() == ["repeat_snapshot"]:
+                take_snapshot()
             return not self.problems(table)
 
         self.worker.until(f"{table} is repaired", is_repaired)

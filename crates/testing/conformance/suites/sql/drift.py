@@ -8,14 +8,14 @@ from programs import Record, Site, dev, expect, expect_in, plain
 PLACE = ("--warehouse", "lake")
 
 
-def event(op: str, key: int, marker: str = "false", *, has_key: bool = True) -> Record:
+def event(op: str, key: int, marker: str = "false", *, has_key: bool = True, partition: int = 0) -> Record:
     value = {"after": {"id": key}, "source": {"snapshot": marker, "lsn": 1}, "op": op}
-    return plain(value, f'{{"id":{key}}}' if has_key else None)
+    return plain(value, f'{{"id":{key}}}' if has_key else None, partition)
 
 
-def snapshot(*keys: int) -> list[Record]:
+def snapshot(*keys: int, partitions: int = 1) -> list[Record]:
     markers = ["first", *["true"] * (len(keys) - 2), "last"]
-    return [event("r", key, marker) for key, marker in zip(keys, markers, strict=True)]
+    return [event("r", key, marker, partition=key % partitions) for key, marker in zip(keys, markers, strict=True)]
 
 
 def causes(site: Site, topic: str) -> list[str]:
@@ -71,6 +71,46 @@ def recreated_topic(site: Site) -> None:
     both_read(str(site.home / "lake/kafka/again_latest"), [{"id": 1}, {"id": 3}])
 
 
+def crashed_snapshot(site: Site) -> None:
+    """The last event arrives, but not that of row 3, which goes to another partition."""
+    site.create("spread", 2)
+    site.write("spread", [event("c", key, partition=key % 2) for key in range(6)])
+    expect("the rows", causes(site, "spread"), [])
+    site.write("spread", snapshot(0, 1, 2, 4, partitions=2))
+    expect("the first snapshot", causes(site, "spread"), ["not_in_snapshot"])
+    code, _, said = site.attempt("table", "prune", "spread_latest", "--yes", *PLACE)
+    expect(said, (code, "take another snapshot" in said), (1, True))
+    site.write("spread", snapshot(0, 1, 2, 3, 4, partitions=2))
+    expect("the second snapshot", causes(site, "spread"), ["not_in_snapshot"])
+    expect("the prune", (prune(site, "spread_latest", "--yes"), causes(site, "spread")), ((1, True), []))
+    both_read(str(site.home / "lake/kafka/spread_latest"), [{"id": key} for key in range(5)])
+
+
+def append_table(site: Site) -> None:
+    site.create("logged")
+    site.write("logged", snapshot(1, 2, 3) + snapshot(1, 2))
+    sync(site, "logged", *PLACE)
+    site.run("topic", "trim", "logged", "--all", "--yes")
+    expect_in("its expired events", "may be stale", site.answer("SELECT id FROM debezium.logged", *PLACE)[1])
+
+
+def numbers_as_text(site: Site) -> None:
+    """A column that was declared as a boolean while it had no values is JSON text, like an old table's wide decimal."""
+
+    def envelope(of: str, value: float | None) -> Record:
+        schema = {"type": "struct", "fields": [{"field": "n", "type": of, "optional": True}]}
+        return plain({"schema": schema, "payload": {"n": value}})
+
+    site.create("textual")
+    site.write("textual", [envelope("boolean", None), envelope("double", 9.5), envelope("double", 10.25)])
+    sync(site, "textual", *PLACE)
+    site.run("topic", "trim", "textual", "--all", "--yes")
+    query = "SELECT max(n) AS n FROM textual"
+    expect_in("before the rewrite", "numbers are stored as text", site.answer(query, *PLACE)[1])
+    site.run("table", "rewrite", "textual", *PLACE)
+    expect("after the rewrite", site.values(query, *PLACE), [10.25])
+
+
 def dismiss_errors(site: Site, keys: list[str]) -> None:
     for key in keys:
         site.write("toasted", [plain({"after": {"text": "__debezium_unavailable_value"}, "op": "u"}, key)])
@@ -104,5 +144,8 @@ def problems(outer: Site) -> str:
     with dev(outer.milena, outer.home / "problems") as site:
         expired_snapshot(site)
         recreated_topic(site)
+        crashed_snapshot(site)
+        append_table(site)
+        numbers_as_text(site)
         other_causes(site)
     return "reported, repaired and dismissed"
