@@ -84,6 +84,7 @@ pub(crate) use self::{
     read::Reader,
     reshape::{Route, by_name},
     resume::Resumed,
+    rewrite::command::NUMBERS_CHECKED,
     stored_rows::Locator,
 };
 

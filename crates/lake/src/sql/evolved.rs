@@ -25,7 +25,7 @@ use crate::{
         layout::{Layout, Meta, Values},
         sample::{Sample, StoredNumbers},
     },
-    table::{Census, Conversion, Converter, Entry, Offsets, Reader, Registry},
+    table::{Census, Conversion, Converter, Entry, NUMBERS_CHECKED, Offsets, Reader, Registry},
 };
 
 /// How many files at each end of a table are sampled for what its strings hold.
@@ -63,7 +63,9 @@ impl Stored {
 
     /// Whether `milena table rewrite` would turn JSON text into numbers, judging by some of the rows.
     async fn has_json_numbers(&self, run: &Run, sample: &Sample, decoder: &Decoder) -> Result<bool, SqlError> {
-        if !sample.may_have_json_numbers(decoder) || self.offsets.drift.accepted.contains(&NUMBERS_AS_TEXT.cause) {
+        let is_settled = self.table.metadata.properties().contains_key(NUMBERS_CHECKED)
+            || self.offsets.drift.accepted.contains(&NUMBERS_AS_TEXT.cause);
+        if is_settled || !sample.may_have_json_numbers(decoder) {
             return Ok(false);
         }
         let layout = Layout::of_table(self.columns.mode(), self.columns.values.with_only_json());

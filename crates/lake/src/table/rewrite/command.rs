@@ -25,6 +25,9 @@ use crate::{
     },
 };
 
+/// A property: the command has read every row, so the remaining columns of JSON text have other values than numbers.
+pub(crate) const NUMBERS_CHECKED: &str = "milena.numbers.checked";
+
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 const RENEWED_EVERY: Duration = Duration::from_millis(PAUSE_MS as u64 / 4);
 
@@ -69,7 +72,8 @@ impl Job<'_> {
             return Ok(Some(Outcome { table: table.clone(), changes: old.changes(&target.columns), is_needed }));
         }
         // Without the new counts, the writer might undo what this has found.
-        let change = if is_needed { rewrite.write().await? } else { rewrite.save_count() };
+        let mut change = if is_needed { rewrite.write().await? } else { rewrite.save_count() };
+        change.properties.push((NUMBERS_CHECKED.to_owned(), true.to_string()));
         let Some(table) = change.commit(base).await? else { return Ok(None) };
         self.catalog.publish(&table).await?;
         Ok(Some(Outcome { changes: old.changes(&Columns::of(&table.metadata)?), table, is_needed }))

@@ -110,6 +110,13 @@ def numbers_as_text(site: Site) -> None:
     site.run("table", "rewrite", "textual", *PLACE)
     expect("after the rewrite", site.values(query, *PLACE), [10.25])
 
+    # A query samples only the first rows of a file, so only the rewrite finds the last value.
+    site.create("mixed")
+    site.write("mixed", [*(envelope("int32", n) for n in range(20_000)), envelope("boolean", True)])
+    sync(site, "mixed", *PLACE)
+    site.run("table", "rewrite", "mixed", *PLACE)
+    expect("a column of mixed values", site.values("SELECT count(n) FROM mixed", *PLACE), [20_001])
+
 
 def dismiss_errors(site: Site, keys: list[str]) -> None:
     for key in keys:
