@@ -15,9 +15,9 @@
 //! Partitions are read in any order, so everything here gives the same result for any interleaving. Offsets order the
 //! events of one partition exactly, and timestamps order those of different partitions.
 //!
-//! A snapshot's last event proves only that its own partition has the earlier ones. If the connector crashes, it loses
-//! what it had buffered for the others, and nothing shows that. With several partitions, a row is therefore deleted
-//! only once two finished snapshots have lacked it.
+//! Only a first and a last marker in a topic's sole partition prove that a snapshot is whole. A connector that crashes
+//! loses what it had buffered for other partitions, and without a first marker, a retried batch looks like a snapshot.
+//! In those cases, a row is deleted only once two finished snapshots have lacked it.
 //!
 //! - [`Tracker`] observes events. `schemas` finds schema changes in them, and `snapshots` finds snapshots.
 //! - [`Drift`] is the result, which a table commits with its offsets.
@@ -154,8 +154,8 @@ pub(crate) enum NoSnapshot {
     #[error("the topic combines several source tables, and a snapshot may not include all of them")]
     SeveralTables,
     #[error(
-        "the topic has several partitions, so a crash of the connector could have lost a part of the snapshot \
-         unnoticed; take another snapshot, and wait until it is synced"
+        "the events do not prove that the snapshot is complete, so a second one has to confirm it; take another \
+         snapshot, and wait until it is synced"
     )]
     Unconfirmed,
 }
@@ -278,7 +278,8 @@ impl Drift {
     }
 
     fn boundary_of(&self, snapshot: &Snapshot<'_>) -> Boundary {
-        let mut boundary = Boundary { snapshot_time: Some(snapshot.started_at), ..Boundary::default() };
+        let (snapshot_time, previous_end) = (Some(snapshot.started_at), snapshot.previous_end);
+        let mut boundary = Boundary { snapshot_time, previous_end, ..Boundary::default() };
         for (partition, start, ordered_from) in snapshot.starts() {
             boundary.offsets.insert(partition, start);
             boundary
@@ -296,7 +297,7 @@ impl Drift {
             return Err(NoSnapshot::SeveralTables);
         }
         let mut boundary = self.boundary_of(&snapshot);
-        if partitions > 1 {
+        if partitions > 1 || !snapshot.has_first_marker {
             let previous = self.finished_before(snapshot.started_at).ok_or(NoSnapshot::Unconfirmed)?;
             boundary.only_before = Some(*previous.start());
         }
@@ -347,7 +348,9 @@ pub(crate) struct Boundary {
     offsets: BTreeMap<i32, i64>,
     /// When the latest snapshot started. It decides wherever offsets cannot.
     snapshot_time: Option<i64>,
-    /// For the partitions with events of that snapshot, the offset from which offsets decide.
+    /// When the snapshot before it ended. It decides even where offsets do not tell the two apart.
+    previous_end: Option<i64>,
+    /// For the partitions with events of the latest snapshot, the offset from which offsets decide.
     ordered_from: BTreeMap<i32, i64>,
     schema_changes: Vec<Position>,
     /// If set, rows from this time on are not covered, whatever the other fields say.
@@ -364,6 +367,7 @@ impl Boundary {
         let is_ordered = self.ordered_from.get(&row.partition).is_some_and(|start| row.offset >= *start);
         self.offsets.get(&row.partition).is_some_and(|end| row.offset < *end)
             || !is_ordered && self.snapshot_time.is_some_and(|time| row.timestamp < time)
+            || self.previous_end.is_some_and(|time| row.timestamp <= time)
             || self.schema_changes.iter().any(|at| at.partition != row.partition && row.timestamp <= at.timestamp)
     }
 
@@ -371,6 +375,7 @@ impl Boundary {
     pub(crate) fn exceeds(&self, earlier: &Self) -> bool {
         self.offsets.iter().any(|(partition, end)| end > earlier.offsets.get(partition).unwrap_or(&0))
             || self.snapshot_time > earlier.snapshot_time
+            || self.previous_end > earlier.previous_end
             || self.schema_changes.iter().any(|at| !earlier.schema_changes.contains(at))
     }
 }

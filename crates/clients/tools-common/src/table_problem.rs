@@ -168,8 +168,8 @@ impl Problem {
             Fix::Snapshot => format!("Take {snapshot}"),
             Fix::AwaitSnapshot => format!("Wait until it has finished. If it was interrupted, take {snapshot}"),
             Fix::RepeatSnapshot => format!(
-                "With several partitions, a crash of the connector can lose a part of a snapshot unnoticed, so a row \
-                 must be absent from two. Once more, take {snapshot}"
+                "The events do not prove that this snapshot is complete, so a second one has to confirm it. Take \
+                 {snapshot}"
             ),
             Fix::SetKeyColumns => {
                 format!("Add a primary key or set the connector's message.key.columns, then take {snapshot}")

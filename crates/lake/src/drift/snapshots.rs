@@ -149,7 +149,8 @@ impl Snapshots {
         let earlier_end = others().filter(|run| run.has_last).map(|run| run.ended_at).chain(newest.previous_end).max();
         if newest.first_marker == Marker::Last && others().all(|run| Some(run.ended_at) <= earlier_end) {
             let (runs, has_both_ends) = ([(partition, newest)].into(), newest.may_start_snapshot() && newest.has_last);
-            return Some(Snapshot { runs, started_at: newest.started_at, has_both_ends });
+            let (started_at, previous_end) = (newest.started_at, None);
+            return Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker: false });
         }
         let may_be_first = |run: &&Run| run.first_marker != Marker::Last && run.may_start_snapshot();
         let first = self.runs.values().filter(may_be_first).max_by_key(|run| run.started_at);
@@ -157,7 +158,14 @@ impl Snapshots {
         let is_part = |run: &Run| run.ended_at >= start.started_at || run.source_position == start.source_position;
         let has_end = self.runs.values().any(|run| run.has_last && run.ended_at >= newest.started_at);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
-        Some(Snapshot { runs, started_at: start.started_at, has_both_ends: first.is_some() && has_end })
+        let ends = self.runs.values().flat_map(|run| [run.previous_end, run.has_last.then_some(run.ended_at)]);
+        Some(Snapshot {
+            runs,
+            started_at: start.started_at,
+            previous_end: ends.flatten().filter(|end| *end < start.started_at).max(),
+            has_both_ends: first.is_some() && has_end,
+            has_first_marker: start.first_marker == Marker::First,
+        })
     }
 }
 
@@ -167,7 +175,11 @@ pub(super) struct Snapshot<'a> {
     runs: BTreeMap<i32, &'a Run>,
     /// The timestamp of its first event.
     pub(super) started_at: i64,
+    /// The timestamp of an earlier snapshot's last event. It divides a run that spans both.
+    pub(super) previous_end: Option<i64>,
     pub(super) has_both_ends: bool,
+    /// Without it, the events may be only the end of a snapshot, which a producer's retry has repeated.
+    pub(super) has_first_marker: bool,
 }
 
 impl Snapshot<'_> {

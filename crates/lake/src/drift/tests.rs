@@ -99,7 +99,7 @@ impl Source {
 
     /// Takes as many snapshots as the table asks for, and prunes it. Returns the remaining keys.
     fn repair(&mut self, table: &mut Table, ids: &[i32]) -> Result<Vec<i64>, NoSnapshot> {
-        for _ in 0..self.partitions.min(2) {
+        for _ in 0..if ids.len() == 1 { 2 } else { self.partitions.min(2) } {
             self.snapshot(ids);
             self.sync(table);
         }
@@ -176,7 +176,13 @@ impl Table {
 
     /// The keys that the latest snapshot has replaced, whether or not that is enough to delete the others.
     fn current_keys(&self) -> Result<Vec<i64>, NoSnapshot> {
-        Self { partitions: 1, ..self.clone() }.prune()
+        match self.drift.prunable(self.partitions) {
+            Ok(_) | Err(NoSnapshot::Unconfirmed) => {}
+            Err(why) => return Err(why),
+        }
+        let (mut table, stale) = (self.clone(), self.drift.boundary_of(&self.drift.finished_snapshot().unwrap()));
+        table.rows.retain(|_, row| !stale.covers(Some(*row)));
+        Ok(table.keys())
     }
 
     fn keys(&self) -> Vec<i64> {
@@ -271,7 +277,6 @@ fn a_second_snapshot_shows_the_deleted_rows_even_at_the_same_position() {
         source.snapshot(&[1, 2, 3]);
         let mut table = source.synced();
         assert_eq!(table.problems(), []);
-        source.lsn += i64::from(partitions > 1);
         source.snapshot(ids);
         table.commit(&source.log);
         assert_eq!(table.problems(), [(StaleRows, NotInSnapshot)]);
@@ -302,6 +307,49 @@ fn a_snapshot_that_has_lost_the_end_of_a_partition_deletes_no_live_row() {
         source.snapshot(&[0, 1, 2, 3]);
         source.sync(&mut table);
         assert_eq!((table.prune(), fix(&table)), (Ok(vec![0, 1, 2, 3]), None));
+    }
+}
+
+#[test]
+fn a_retried_batch_at_the_end_of_a_snapshot_deletes_no_live_row() {
+    for (field, retried, retries) in [("table", 1, 1), ("table", 1, 3), ("collection", 2, 1), ("collection", 2, 3)] {
+        let mut source = Source { name: (field, "t"), ..Source::new(1) };
+        source.stream("c", &[0]);
+        for id in 1..=5 {
+            source.send(
+                "r",
+                id,
+                if id == 5 {
+                    "last"
+                } else if id == 1 && field == "table" {
+                    "first"
+                } else {
+                    "true"
+                },
+            );
+        }
+        let mut table = source.synced();
+        for _ in 0..retries {
+            source.log.extend_from_within(source.log.len() - retried..);
+            (0..).zip(&mut source.log).for_each(|(offset, logged)| logged.at.offset = offset);
+            source.sync(&mut table);
+            assert_eq!(table.prune(), Err(NoSnapshot::Unconfirmed), "{field}");
+        }
+    }
+}
+
+#[test]
+fn snapshots_at_one_position_show_a_deleted_row_in_a_partition_without_markers() {
+    for first in ["first", "true"] {
+        let mut source = Source { name: (if first == "true" { "collection" } else { "table" }, "t"), ..Source::new(2) };
+        let mut table = Table::default();
+        for middle in [&[0, 2, 4][..], &[0, 4]] {
+            source.send("r", 1, first);
+            middle.iter().for_each(|id| source.send("r", *id, "true"));
+            source.send("r", 3, "last");
+            table.commit(&source.log);
+        }
+        assert_eq!((table.problems(), table.current_keys()), (vec![(StaleRows, NotInSnapshot)], Ok(vec![0, 1, 3, 4])));
     }
 }
 
