@@ -11,6 +11,7 @@ pub mod console;
 pub mod coordinators;
 pub mod directories;
 pub mod engines;
+pub mod examples;
 pub mod failing_disk;
 pub mod http_auth;
 pub mod identity;

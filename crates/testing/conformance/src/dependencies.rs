@@ -41,6 +41,8 @@ pub const KAFKAJS: Dependency = Dependency::new(
 );
 pub const KAFKA_GO: Dependency = Dependency::new("kafka-go", Source::Go("clients/go"));
 pub const KCAT: Dependency = Dependency::new("kcat", Source::Program { package: "kcat" });
+/// Runs the examples, and installs the libraries that they declare.
+pub const UV: Dependency = Dependency::new("uv", Source::Pip("uv==0.14.1"));
 pub const SHELLCHECK: Dependency = Dependency::new("shellcheck", Source::Program { package: "shellcheck" });
 pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
 

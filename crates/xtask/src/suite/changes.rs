@@ -22,11 +22,12 @@ const TEST_INPUTS: [(&str, &[&str]); 6] = [
 ];
 
 /// Files that no program is compiled from. Only the tests and checks that name them are affected.
-const DATA: [&str; 10] = [
+const DATA: [&str; 11] = [
     "*.md",
     ".github/",
     "deny.toml",
     "docs/",
+    "examples/",
     "packaging/",
     "crates/testing/conformance/suites/containers/",
     "crates/testing/conformance/suites/identity/",

@@ -197,8 +197,14 @@ pub(super) mod tests {
         let plan = plan_for("crates/testing/conformance/suites/repair/cases.py");
         assert_eq!(words(&plan.checks), ["build", "build-tests", "repair", "scripts", "unit"]);
 
+        let example = plan_for("examples/work_queue.py").checks;
+        assert!(example.contains("examples") && example.contains("scripts") && !example.contains("commands"));
+        assert!(["README.md", "examples/README.md"].iter().all(|page| plan_for(page).checks.contains("examples")));
+        assert!(!plan_for("docs/README.md").checks.contains("examples"));
+
         let lake = plan_for("crates/lake/src/main.rs").checks;
-        assert!(["lake", "packages", "sql"].iter().all(|name| lake.contains(*name)) && !lake.contains("commands"));
+        assert!(["examples", "lake", "packages", "sql"].iter().all(|name| lake.contains(*name)));
+        assert!(!lake.contains("commands"));
 
         assert!(plan_for("crates/lake/tests/sql/new.slt").checks.contains("lake"));
         assert!(plan_for("crates/testing/conformance/src/dependencies.rs").checks.contains("scripts"));

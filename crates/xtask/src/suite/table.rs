@@ -51,7 +51,8 @@ pub(super) const CHECKS: &[Check] = &[
     check("console", Slots(2), checks::console::run).needs(&[MILENA]).uses(&[PLAYWRIGHT, CHROMIUM]),
     check("server", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("portable", Slots(1), rust::portable).needs(&[TESTS]).groups(&[RUST]),
-    check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS]).reads(&["docs/", "packaging/"]),
+    check("packages", Slots(1), packages::run).needs(&[MILENA, LAKE, KERBEROS])
+        .reads(&["docs/", "examples/", "packaging/"]),
     check("containers", Slots(1), containers::run).needs(&[MILENA])
         .uses(&[PODMAN, DOCKER_COMPOSE, CURL, OPENSSL, TESTCONTAINERS_JAVA, TESTCONTAINERS_PYTHON, TESTCONTAINERS_GO,
             TESTCONTAINERS_NODE])
@@ -97,6 +98,8 @@ pub(super) const CHECKS: &[Check] = &[
         .uses(&[KAFKA, OPENSSL, KCAT, KAFKA_GO, KAFKAJS, PYTHON_CLIENTS]),
     check("application-tests", Slots(1), checks::application_tests::run).needs(&[MILENA])
         .uses(&[JUNIT, PYTHON_CLIENTS, KAFKA_GO, KCAT]).reads(&["docs/guides/application-tests.md"]),
+    check("examples", Slots(1), checks::examples::run).needs(&[MILENA, LAKE]).uses(&[UV, KCAT])
+        .reads(&["examples/", "README.md"]),
     check("quotas", Slots(1), checks::quotas::run).needs(&[MILENA]).uses(&[KAFKA, PYTHON_CLIENTS]),
     check("moves", Slots(1), checks::moves::run).needs(&[MILENA]).uses(&[KAFKA]).groups(&[BASELINE]),
     check("kill-9", Slots(1), checks::kill_9::run).needs(&[MILENA]).uses(&[KAFKA]).groups(&[BASELINE, DUMP_LOG]),
