@@ -183,10 +183,10 @@ fn add_manual(directory: &Path, files: &mut Vec<Entry>) -> Result<()> {
     let paths = fs::read_dir(root().join(directory))?.map(|entry| Ok(directory.join(entry?.file_name())));
     for path in paths.collect::<Result<BTreeSet<_>>>()? {
         let source = root().join(&path);
-        if source.is_dir() {
-            add_manual(&path, files)?;
-        } else {
+        if !source.is_dir() {
             files.push(Entry::file(format!("usr/share/doc/milena/{}", path.display()), 0o644, fs::read(source)?));
+        } else if !path.ends_with("__pycache__") {
+            add_manual(&path, files)?;
         }
     }
     Ok(())
@@ -211,6 +211,7 @@ fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
         files.push(Entry::file(to, if to.ends_with(".env") { 0o600 } else { 0o644 }, bytes));
     }
     add_manual(Path::new("docs"), &mut files)?;
+    add_manual(Path::new("examples"), &mut files)?;
     let help = scratch.join("help");
     if help.exists() {
         fs::remove_dir_all(&help)?;

@@ -150,6 +150,7 @@ fn tar(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     output_of(Command::new("tar").arg("-xzf").arg(&packages.tar).arg("--strip-components=1").current_dir(scratch))?;
     has_notices(scratch)?;
     ensure!(scratch.join("share/doc/milena/docs/decisions/disk.md").exists(), "the manual is missing");
+    ensure!(scratch.join("share/doc/milena/examples/common.py").exists(), "the examples are missing");
     ensure!(scratch.join("share/doc/milena/packaging/prometheus/alerts.yml").exists(), "the alert rules are missing");
     let completion = ". share/bash-completion/completions/milena && complete -p milena";
     output_of(Command::new("bash").args(["-c", completion]).current_dir(scratch))?;
