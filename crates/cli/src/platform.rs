@@ -6,4 +6,5 @@ mod system;
 
 pub(crate) use system::{
     HAS_ABSTRACT_SOCKETS, abstract_address, extra_fatal_signals, harmless_signals, is_stdout_drained,
+    is_stdout_socket_empty,
 };

@@ -35,7 +35,7 @@ use crate::{
     text, units,
 };
 
-mod pipe;
+mod output;
 mod share;
 
 /// The exit code if `--max-time` ends it early.
@@ -131,8 +131,9 @@ pub(crate) struct Consume {
     /// Consume as a member of this share group, and acknowledge each printed record; implies --follow
     ///
     /// The group's configs determine the isolation level and the start, which is the log end offset by default. Filters
-    /// are not supported, because the group would eventually drop the records that they hide. With a pipe, a
-    /// record is acknowledged once the next program has read it, even if that program then fails or discards it.
+    /// are not supported, because the group would eventually drop the records that they hide. With a pipe or a Unix
+    /// socket, a record is acknowledged once the next program has read it, even if that program then fails or discards
+    /// it.
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "group_protocol", "filters", "partitions"])]
     #[arg(conflicts_with_all = ["offset", "until", "isolation"])]
     share_group: Option<String>,
@@ -404,6 +405,17 @@ fn of_output(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot write the output: {error}"))
 }
 
+async fn print_to<'r>(
+    out: &mut dyn io::Write,
+    printer: &mut Printer,
+    records: &'r [ConsumedRecord],
+) -> Result<&'r [ConsumedRecord]> {
+    printer.prepare(records).await?;
+    let handled = printer.print(records, out).map_err(of_output)?;
+    printer.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
+    Ok(handled)
+}
+
 /// Hints follow from the client's own error.
 fn plain(error: ReadError) -> Error {
     match error {
@@ -445,11 +457,7 @@ impl Run<'_> {
 
     /// Returns the first records, which it has printed or filtered out.
     async fn print<'r>(&mut self, records: &'r [ConsumedRecord]) -> Result<&'r [ConsumedRecord]> {
-        self.printer.prepare(records).await?;
-        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, self.out.raw());
-        let handled = self.printer.print(records, &mut out).map_err(of_output)?;
-        self.printer.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
-        Ok(handled)
+        print_to(&mut BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, self.out.raw()), &mut self.printer, records).await
     }
 
     /// The topics for a group, and whether they were created after the command started.

@@ -25,3 +25,7 @@ pub(crate) fn is_stdout_drained(check_reader: impl FnOnce() -> io::Result<()>) -
     let unread = fstat(io::stdout())?.st_size;
     check_reader().map(|()| unread == 0)
 }
+
+pub(crate) fn is_stdout_socket_empty() -> io::Result<bool> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -5,6 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use testkit::wait::eventually;
 
@@ -123,6 +124,56 @@ fn a_share_consumer_loses_no_record_when_its_reader_exits() {
         assert!(child.wait().unwrap().success());
     }
     assert_eq!(node.ok(&[&consume[..], &["-n", "3"]].concat()), "6\n7\n8\n");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_share_consumer_releases_what_the_reader_of_a_unix_socket_has_not_read() {
+    let node = Node::start();
+    node.ok_with(&words("produce jobs"), "1\n2\n3\n4\n5\n");
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest"));
+    let consume = words("consume jobs --share-group w --max-time 120 -n");
+    let (mut ours, theirs) = std::os::unix::net::UnixStream::pair().unwrap();
+    let mut command = Command::new(MILENA);
+    command.args(&consume).args(["5", "-b", &node.address]).stdout(std::os::fd::OwnedFd::from(theirs));
+    let mut child = command.spawn().unwrap();
+    // This includes only half of the third record.
+    let mut read = [0; 5];
+    ours.read_exact(&mut read).unwrap();
+    assert_eq!(&read, b"1\n2\n3");
+    drop(ours);
+    assert!(child.wait().unwrap().success());
+    node.ok_with(&words("produce jobs"), "6\n");
+    assert_eq!(node.ok(&[&consume[..], &["1"]].concat()), "3\n");
+}
+
+#[test]
+fn a_share_consumer_warns_if_it_cannot_observe_the_reader_of_its_socket() {
+    let node = Node::start();
+    node.ok_with(&words("produce jobs"), "1\n");
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest"));
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = std::os::fd::OwnedFd::from(std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+    let mut command = Command::new(MILENA);
+    command.args(words("consume jobs --share-group w --max-time 120 -n 1")).args(["-b", &node.address]);
+    let output = command.stdout(socket).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("acknowledged once they are written"), "{output:?}");
+}
+
+#[test]
+fn a_share_consumer_can_be_stopped_while_a_large_record_fills_its_pipe() {
+    let node = Node::start();
+    let record = format!("{}\n", "x".repeat(500_000));
+    node.ok_with(&words("produce jobs"), &record);
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest"));
+    let consume = words("consume jobs --share-group w --max-time 120 -n 1");
+    let mut command = Command::new(MILENA);
+    let mut child = command.args(&consume).args(["-b", &node.address]).stdout(Stdio::piped()).spawn().unwrap();
+    child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    assert!(eventually(|| child.try_wait().unwrap()).success());
+    assert!(node.ok(&consume) == record, "the record is delivered again");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! `milena consume --share-group`: acknowledges the records that it has printed, and releases all others.
 //!
-//! A reader such as `head` discards whatever else it finds in a pipe. So a pipe holds one record at a time, which
-//! counts as printed once it has been read.
+//! A reader such as `head` discards whatever else it finds in a pipe. So a pipe or Unix socket holds one record
+//! at a time, which counts as printed once it has been read.
 
 use std::{
     io,
+    pin::pin,
     sync::Once,
     time::{Duration, Instant},
 };
@@ -12,7 +13,11 @@ use std::{
 use anyhow::Result;
 use client::consumer::{ConsumedRecord, ShareConsumer};
 
-use super::{Ending, Run, Stop, pipe};
+use super::{
+    Ending, Run, Stop, of_output,
+    output::{self, Channel, Output},
+    print_to,
+};
 use crate::{terminal::note, text};
 
 /// The default of `max.poll.records` in Kafka's share consumer.
@@ -38,13 +43,23 @@ impl Run<'_> {
     }
 
     async fn read_shared(&mut self, member: &mut ShareConsumer, mut stop: Stop<'_>) -> Result<Ending> {
-        let is_pipe = pipe::is_stdout();
+        let channel = match Output::detect() {
+            Output::Observable(channel) => Some(channel),
+            Output::OpaqueSocket => {
+                note!(
+                    "warning: the output is a socket, so records are acknowledged once they are written; the group \
+                     loses those that the peer does not read"
+                );
+                None
+            }
+            Output::Final => None,
+        };
         // Released records use up a delivery attempt, so a poll acquires no more than the reader has already read.
         let mut read_quickly = 0_u64;
         while !self.printer.is_done() {
             let mut wanted = self.command.max_records.map_or(u64::MAX, |max| max - self.printer.printed());
-            if is_pipe {
-                pipe::check_reader()?;
+            if channel.is_some() {
+                output::check_reader()?;
                 wanted = wanted.min(read_quickly.max(1));
             }
             // Acknowledging is never interrupted, so that every printed record is also acknowledged.
@@ -55,8 +70,8 @@ impl Run<'_> {
             };
             self.is_reading = member.is_reading();
             let (started, mut printed) = (Instant::now(), 0);
-            let ending = if is_pipe {
-                self.print_to_pipe(&records, &mut printed, &mut stop).await
+            let ending = if let Some(channel) = channel {
+                self.print_to_reader(channel, &records, &mut printed, &mut stop).await
             } else {
                 printed = self.print(&records).await?.len();
                 Ok(None)
@@ -73,20 +88,22 @@ impl Run<'_> {
     }
 
     /// Counts the records that the reader has read in `read`, which is also valid after an error.
-    async fn print_to_pipe(
+    async fn print_to_reader(
         &mut self,
+        channel: Channel,
         records: &[ConsumedRecord],
         read: &mut usize,
         stop: &mut Stop<'_>,
     ) -> Result<Option<Ending>> {
         let started = Instant::now();
         for record in records {
-            if started.elapsed() > POLL_TIME_MAX || self.print(std::slice::from_ref(record)).await?.is_empty() {
+            let (record, mut bytes) = (std::slice::from_ref(record), Vec::new());
+            if started.elapsed() > POLL_TIME_MAX || print_to(&mut bytes, &mut self.printer, record).await?.is_empty() {
                 break;
             }
             tokio::select! {
                 biased;
-                drained = wait_for_reader() => drained?,
+                read = with_note(channel.deliver(&bytes, self.out.raw())) => read.map_err(of_output)?,
                 ending = stop.as_mut() => return Ok(Some(ending?)),
             }
             *read += 1;
@@ -95,11 +112,12 @@ impl Run<'_> {
     }
 }
 
-async fn wait_for_reader() -> io::Result<()> {
+async fn with_note(delivery: impl Future<Output = io::Result<()>>) -> io::Result<()> {
     static NOTE: Once = Once::new();
-    if let Ok(drained) = tokio::time::timeout(NOTE_AFTER, pipe::drained()).await {
-        return drained;
+    let mut delivery = pin!(delivery);
+    if let Ok(result) = tokio::time::timeout(NOTE_AFTER, &mut delivery).await {
+        return result;
     }
     NOTE.call_once(|| note!("note: waiting for the next program to read a record before acknowledging it"));
-    pipe::drained().await
+    delivery.await
 }
