@@ -163,6 +163,11 @@ impl NodeStatuses {
         self.log_fault(id, topic, partition).is_some()
     }
 
+    pub(crate) fn has_lost_end(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
+        let listed = self.logs(id).and_then(|check| check.lost_ends.as_ref());
+        listed.is_some_and(|logs| logs.items.iter().any(|log| log.partition == partition && log.topic == topic))
+    }
+
     /// Whether the node knows of faulty logs that it does not list.
     pub(crate) fn omits_log_faults(&self, id: BrokerId) -> bool {
         self.logs(id).is_some_and(|check| check.faults.omitted > 0) || self.has_lost_dir(id)

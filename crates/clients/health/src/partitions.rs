@@ -56,6 +56,8 @@ pub enum Why {
     /// It is in a log directory that its broker no longer has, and there is no leader to copy it from.
     LogMissing,
     DiskFull,
+    /// It lost the end of its log, and is withdrawing from the partition so that it is not elected.
+    Withdrawing,
     /// It lost committed records from the end of its log, and no available replica has them.
     LostEnd,
     /// Its broker can make no new connection to the leader.
@@ -92,7 +94,7 @@ impl Why {
             Self::LogOffline => "log_offline",
             Self::LogMissing => "log_missing",
             Self::DiskFull => "disk_full",
-            Self::LostEnd => "lost_end",
+            Self::Withdrawing | Self::LostEnd => "lost_end",
             Self::CutOff => "cut_off",
             Self::Throttled => "throttled",
             Self::Behind | Self::Stuck => "behind",
@@ -144,6 +146,13 @@ impl Health {
             () if leader.is_none() => Some(Why::Stuck),
             () => Some(Why::Behind),
         };
+        // A withdrawal looks like a log that cannot be opened, and for a moment like one whose directory is gone.
+        let why = |id: &BrokerId| match why(id)? {
+            Why::LogOffline | Why::LogMissing if brokers.statuses.has_lost_end(*id, topic, partition.index) => {
+                Some(Why::Withdrawing)
+            }
+            why => Some(why),
+        };
         let missing: SortedMap<_, _> = partition.replicas.iter().filter_map(|id| Some((*id, why(id)?))).collect();
         let (in_sync, all) =
             (partition.isr.iter().filter(|id| !offline.contains(id)).count(), partition.replicas.len());
@@ -184,9 +193,10 @@ impl Health {
         self.missing.values().any(|why| *why == Why::Down)
     }
 
-    /// Whether a replica that works could lead after an unclean election.
+    /// Whether a replica that works could lead after an unclean election. A withdrawal may yet lead to a clean one.
     pub fn has_unclean_candidate(&self) -> bool {
         self.missing.values().any(|why| matches!(why, Why::Stuck | Why::LostEnd))
+            && self.missing.values().all(|why| *why != Why::Withdrawing)
     }
 }
 

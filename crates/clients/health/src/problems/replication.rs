@@ -79,6 +79,7 @@ pub enum ReplicationRemedy {
     },
     RepairLogsAndRestart(Vec<BrokerId>),
     RestoreLogDir(Vec<BrokerId>),
+    AwaitWithdrawal(Vec<BrokerId>),
     RestoreLostEnd,
     UnblockLeaderRepair(Vec<BrokerId>),
     FixConnectionToLeader(Vec<BrokerId>),
@@ -247,6 +248,7 @@ fn restore_replicas(
         }
         Why::LogOffline => ReplicationRemedy::RepairLogsAndRestart(brokers),
         Why::LogMissing => ReplicationRemedy::RestoreLogDir(brokers),
+        Why::Withdrawing => ReplicationRemedy::AwaitWithdrawal(brokers),
         Why::LostEnd => ReplicationRemedy::RestoreLostEnd,
         Why::CutOff => ReplicationRemedy::FixConnectionToLeader(brokers),
         Why::Throttled | Why::Behind if outage.unhealthy.iter().any(is_blocked) => {

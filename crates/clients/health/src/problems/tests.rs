@@ -304,3 +304,21 @@ fn inodes_are_not_shown_as_bytes() {
     let why = problems(&snapshot)[0].text().why.to_string();
     assert!(why.starts_with("/data on broker 1 has 3 free inodes left") && !why.contains("KiB"), "{why}");
 }
+
+#[test]
+fn a_replica_that_is_reporting_its_lost_end_needs_no_action() {
+    // Its log is closed throughout, and for a moment the metadata lists it as offline.
+    for is_marked_lost in [false, true] {
+        let (mut cluster, name) = (snapshot(&[], &[("t", &[(-1, &[])])]), TopicPartition::new("t", 0));
+        cluster.brokers.dirs.insert(BrokerId(1), vec![dir_with(None, &[])]);
+        if is_marked_lost {
+            cluster.topics[0].partitions[0].offline = ids(&[1]);
+        } else {
+            cluster.brokers.offline_logs.insert(name.clone(), ids(&[1]));
+        }
+        cluster.status(1).logs.as_mut().unwrap().lost_ends = Some(vec![name].into());
+        cluster.unhealthy = unhealthy(&cluster.topics, &cluster.topic_settings, &cluster.brokers);
+        let remedies = problems(&cluster).into_iter().flat_map(|problem| problem.remedies).collect::<Vec<_>>();
+        assert_eq!(remedies, [Remedy::Replication(replication::ReplicationRemedy::AwaitWithdrawal(ids(&[1])))]);
+    }
+}

@@ -118,6 +118,10 @@ pub(super) fn advise(remedy: &ReplicationRemedy) -> Sentence {
         ReplicationRemedy::RestoreLogDir(brokers) => {
             say!["if a directory was removed from log.dirs or its disk was replaced, put it back and restart ", brokers]
         }
+        ReplicationRemedy::AwaitWithdrawal(brokers) => {
+            say!["check again in a few seconds: ", brokers, " must first report the loss to the controller"]
+                .then("if this persists, check the controller, remote storage and the server log")
+        }
         ReplicationRemedy::RestoreLostEnd => say![
             "if a backup has these records, stop one of these brokers, restore the partition's directory, and start \
              the broker again"

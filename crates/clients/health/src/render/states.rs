@@ -123,7 +123,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
         Why::LogMissing => say![brokers, " cannot find the log in any log directory"],
         Why::DiskFull if by.is_empty() => say![disks, brokers, is, " full"],
         Why::DiskFull => say!["a disk on ", brokers, " is full, and the replica is lagging", by],
-        Why::LostEnd => say![brokers, " lost the end of the log"],
+        Why::Withdrawing | Why::LostEnd => say![brokers, " lost the end of the log"],
         Why::CutOff => say![brokers, " cannot connect or authenticate to the leader"],
         Why::Throttled => say![brokers, is, " throttled and lagging", by],
         Why::Behind => say![brokers, is, " lagging", by],

@@ -123,6 +123,19 @@ pub(crate) fn the_last_leader_waits_for_the_replica_that_has_what_it_lost() {
 }
 
 #[test]
+fn the_status_lists_a_log_with_a_lost_end_until_it_is_open() {
+    let listed = |cluster: &Cluster| cluster.node(1).replicas.log_check().lost_ends.expect("a list").items;
+    let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[]);
+    apply(Loss::Restored, &cluster.members[1].disk, &backup);
+    cluster.start(1);
+    cluster.start(2);
+    cluster.until("the loss is listed", |cluster| listed(cluster) == [TopicPartition::new(TOPIC, 0)]);
+    cluster.start(0);
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    assert_eq!(listed(&cluster), []);
+}
+
+#[test]
 fn it_also_waits_without_eligible_leader_replicas() {
     let level = MetadataVersion::of_release("3.9").expect("a release");
     let (mut cluster, backup) = stopped(Cluster::of_level(level, 3, &[]), &[]);

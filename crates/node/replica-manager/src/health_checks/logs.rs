@@ -206,11 +206,13 @@ impl ReplicaManager {
             repair: None,
         }));
         faults.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+        let lost_ends = self.with_lost_ends().into_iter().filter(|partition| !self.is_withdrawal_ignored(partition));
         LogCheck {
             faults: Bounded::first(LogCheck::FAULTS_MAX, faults),
             is_complete,
             repairs: Some(self.repairs.totals()),
             scrub: Some(self.scrub_status()),
+            lost_ends: Some(Bounded::first(LogCheck::FAULTS_MAX, lost_ends.map(|partition| partition.name()))),
         }
     }
 }

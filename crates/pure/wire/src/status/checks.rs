@@ -37,6 +37,8 @@ pub struct LogCheck {
     /// `None` if the release does not repair its logs.
     pub repairs: Option<RepairTotals>,
     pub scrub: Option<ScrubStatus>,
+    /// The logs that have lost their end, and that the broker keeps closed until the partition has a safe leader.
+    pub lost_ends: Option<Bounded<TopicPartition>>,
 }
 
 impl LogCheck {

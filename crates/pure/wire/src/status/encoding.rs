@@ -50,7 +50,7 @@ structs! {
     PendingCertificate { 0: listener, 1: expires_ms }
 
     DirectoryCheck { 0: age_ms, 1: faults }
-    LogCheck { 0: faults, 1: is_complete, 2: repairs, 3: scrub }
+    LogCheck { 0: faults, 1: is_complete, 2: repairs, 3: scrub, 4: lost_ends }
     LogFault { 0: topic, 1: partition, 2: kind, 3: repair }
     RepairStatus { 0: state, 1: holes, 2: ambiguous_transactions }
     SetAside { 0: partition, 1: path }

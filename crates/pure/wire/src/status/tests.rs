@@ -31,6 +31,7 @@ fn full_report() -> StatusReport {
         Some(vec![StalledFollower { follower: BrokerId(3), partitions, last_fetch_age_ms: 4000 }]);
     let logs = report.node.logs.as_mut().unwrap();
     logs.repairs = Some(RepairTotals { segments: 1, bytes: 2, indexes: 3, discarded_offsets: 4 });
+    logs.lost_ends = Some(vec![crate::types::TopicPartition::new("t", 1)].into());
     logs.scrub = Some(ScrubStatus { percent: 42, is_running: true, is_enabled: true, last_completed_ms: Some(9) });
     let state = RepairState::Waiting { brokers: vec![BrokerId(2)], remote_store: true };
     let (holes, ambiguous_transactions) = (Bounded::first(2, [1..2, 5..9, 11..12]), Some(Bounded::first(1, [0, 3])));
