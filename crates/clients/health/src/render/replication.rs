@@ -35,7 +35,8 @@ pub(super) fn describe(problem: &ReplicationProblem) -> (Sentence, Sentence) {
             why.add(match in_sync {
                 None => say!["it has no partitions"],
                 Some(0) => say!["it leads no partition visible to this user"],
-                Some(count) => say!["it is still in the ISR of ", partitions(*count)],
+                Some(count) => say!["it is still in the ISR of ", partitions(*count)]
+                    .then("if it is hung, writes with acks=all are blocked there until it is removed"),
             });
             (say![*id, if *state == BrokerState::Down { " is down" } else { " is unreachable" }], why)
         }
