@@ -151,3 +151,10 @@ fn a_replication_failure_is_a_symptom_only_of_a_fault_in_the_same_partition() {
     cluster.fail_log(1, "a", LogFaultKind::Inaccessible);
     assert!(!kinds(&cluster).contains(&Kind::OperationFails));
 }
+
+#[test]
+fn a_replication_failure_of_a_hidden_or_deleted_topic_is_not_reported() {
+    let mut cluster = snapshot(&[], &[("a", &[(1, &[1, 2, 3])])]);
+    cluster.fail_replication(2, "secret");
+    assert_eq!(kinds(&cluster), []);
+}

@@ -92,16 +92,19 @@ pub(super) fn recurring_failures(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     groups.values().filter_map(|failures| recurring_failure(snapshot, failures)).collect()
 }
 
-/// Whether a failure is over, or is only a symptom of another reported problem.
+/// Whether a failure is over, concerns a topic that ACLs hide, or is only a symptom of another reported problem.
 fn is_explained(snapshot: &ClusterSnapshot, id: BrokerId, failure: &RecurringFailure) -> bool {
     use FailedOperation as Op;
     let has_log_fault = |name: &TopicPartition| {
         snapshot.statuses().ids().any(|id| snapshot.statuses().has_log_fault(id, &name.topic, name.partition))
     };
+    let is_hidden = |name: &TopicPartition| snapshot.find_topic(&name.topic).is_none();
     match failure.operation {
         Op::CreateInternalTopic => snapshot.find_topic(&failure.resource).is_some() || !snapshot.has_controller(),
         Op::AllocateProducerIds | Op::AlterPartition | Op::AssignReplicasToDirs => !snapshot.has_controller(),
-        Op::ReplicatePartition if failure.partition.as_ref().is_some_and(has_log_fault) => true,
+        Op::ReplicatePartition if failure.partition.as_ref().is_some_and(|it| is_hidden(it) || has_log_fault(it)) => {
+            true
+        }
         _ => failure.error == ErrorCode::KAFKA_STORAGE_ERROR && snapshot.brokers.may_lack_room(id),
     }
 }

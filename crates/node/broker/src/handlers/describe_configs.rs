@@ -67,7 +67,7 @@ pub(crate) fn handle(
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
                 result.may_be_stale = !*is_current;
                 if resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty() {
-                    status.add_to(&mut result, |name| names.is_some() && is_wanted(name));
+                    status.add_to(&mut result, cx, |name| names.is_some() && is_wanted(name));
                 }
             }
             Err((code, message)) => (result.error_code, result.error_message) = (code, Some(message.into())),

@@ -14,9 +14,11 @@ use protocol::{
     },
     types::{BrokerId, Monotonic, TopicPartition},
 };
-use server_common::Usage;
+use server_common::{RequestContext, Usage};
 
 use crate::node::Node;
+
+mod redaction;
 
 /// The most clients, quotas or uncompacted logs in a status.
 const ROWS_MAX: usize = 5000;
@@ -40,8 +42,17 @@ impl<'a> LazyStatus<'a> {
     }
 
     /// Adds the requested sections or, for an older client, the legacy configs that it has named.
-    pub(super) fn add_to(&self, result: &mut DescribeConfigsResult<'_>, is_named: impl Fn(&str) -> bool) {
-        let report = |sections| report(self.node, sections, self.now);
+    pub(super) fn add_to(
+        &self,
+        result: &mut DescribeConfigsResult<'_>,
+        cx: &RequestContext<'_>,
+        is_named: impl Fn(&str) -> bool,
+    ) {
+        let report = |sections| {
+            let mut report = report(self.node, sections, self.now);
+            redaction::redact(&mut report, cx);
+            report
+        };
         if self.sections != Sections::NONE {
             result.node_status = self.encoded.get_or_init(|| report(self.sections).to_bytes()).clone().into();
             return;

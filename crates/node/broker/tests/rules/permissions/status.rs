@@ -4,10 +4,11 @@ use protocol::{
     ErrorCode,
     messages::create_acls::{AclCreation, CreateAclsRequest},
     status::{KeyStoreCheck, NodeStatus, Sections, StatusReport},
-    types::BrokerId,
+    types::{BrokerId, TopicPartition},
 };
+use server_common::{Cause, Operation};
 
-use super::{ALLOW, LITERAL, node};
+use super::{ALLOW, DESCRIBE, LITERAL, allow, node};
 
 const CLUSTER: i8 = 4;
 const CLUSTER_ACTION: i8 = 9;
@@ -46,6 +47,37 @@ fn cluster_action_allows_only_the_checks() {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn a_status_names_no_topic_that_the_user_cannot_list_otherwise() {
+    let mut node = node();
+    let acl = |user: &'static str, operation| AclCreation {
+        resource_type: CLUSTER,
+        resource_name: "kafka-cluster".into(),
+        resource_pattern_type: LITERAL,
+        principal: user.into(),
+        host: "*".into(),
+        operation,
+        permission_type: ALLOW,
+    };
+    let creations =
+        vec![acl("User:ann", DESCRIBE_CONFIGS), acl("User:admin", DESCRIBE_CONFIGS), acl("User:admin", DESCRIBE)];
+    node.ask(3, &CreateAclsRequest { creations });
+    allow(&mut node, "ann", DESCRIBE, "orders");
+    for _ in 0..3 {
+        for topic in ["orders", "bills"] {
+            let operation = Operation::ReplicatePartition(TopicPartition::new(topic, 0));
+            node.node.replicas.failures.record_failure(operation, Cause::storage(&topic), node.now().mono);
+        }
+        node.pass_ms(4000);
+    }
+    for (user, sees_bills) in [("root", true), ("admin", true), ("ann", false)] {
+        node.log_in(user);
+        let result = node.ask(4, &StatusReport::request(ID, ALL)).results.remove(0);
+        let status = format!("{:?}", StatusReport::from_result(ID, ALL, &result).unwrap());
+        assert_eq!((status.contains("orders"), status.contains("bills")), (true, sees_bills), "{user}: {status}");
     }
 }
 
