@@ -13,7 +13,7 @@ use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::ErrorCode;
 use tools::{
     deletion::DeletePlan,
-    group::{self, GroupList, GroupReport},
+    group::{self, GroupList, GroupReport, StandaloneConsumer},
 };
 use tools_common::{Operation, RequiredAcl, ToJson as _};
 
@@ -112,11 +112,16 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
         }
         Action::Describe { groups } => describe(out, &admin, groups).await,
         Action::Delete { groups } => {
+            StandaloneConsumer::find(&admin, &strs(groups)).await.iter().for_each(warn_of_standalone);
             out.print_batch(DeletePlan::Groups(&strs(groups)).apply(&admin).await, print_deletions)
         }
         Action::ResetOffsets(command) => reset_offsets::run(out, &admin, command).await,
         Action::DeleteOffsets(command) => delete_offsets::run(out, &admin, command).await,
     }
+}
+
+fn warn_of_standalone(consumer: &StandaloneConsumer) {
+    note!("Warning: {consumer}");
 }
 
 const NO_GROUPS: [&str; 2] = [

@@ -22,6 +22,7 @@ mod guard;
 pub mod offsets_file;
 mod report;
 pub mod reset_offsets;
+mod standalone;
 
 pub use health::{
     beyond_end::BeyondEnd,
@@ -31,6 +32,7 @@ pub use health::{
 pub use describe::{describe, describe_briefly, describe_one_of_many};
 pub use guard::GroupGuard;
 pub use report::{DeadLetterTopic, GroupReport, PartitionReport};
+pub use standalone::StandaloneConsumer;
 
 /// The groups that have a coordinator, by id.
 #[derive(Debug)]
@@ -135,12 +137,15 @@ fn is_share(group: &GroupDescription) -> bool {
     group.protocol_type == "share"
 }
 
+/// A group's offsets, and whether a consumer that is not a member commits them.
 async fn positions(
     admin: &Admin,
     id: &str,
     is_share: bool,
-) -> Result<SortedMap<TopicPartition, GroupPosition>, AdminError> {
-    Ok(admin.group_offsets(id, is_share).await?.positions.into_iter().collect())
+) -> Result<(SortedMap<TopicPartition, GroupPosition>, Option<StandaloneConsumer>), AdminError> {
+    let offsets = admin.group_offsets(id, is_share).await?;
+    let standalone = StandaloneConsumer::of(&offsets);
+    Ok((offsets.positions.into_iter().collect(), standalone))
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub(crate) struct DeleteOffsets {
 /// Runs the command.
 pub(super) async fn run(out: &mut Out, admin: &Admin, command: &DeleteOffsets) -> Result<()> {
     let mut plan = DeleteOffsetsPlan::new(admin, &command.group, &command.topic, &command.partitions).await?;
+    plan.standalone.iter().for_each(super::warn_of_standalone);
     if !command.consent.is_given(out, &plan, print_plan, "Continue?")? {
         return Ok(());
     }

@@ -109,6 +109,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
     if command.scope.all_topics && command.target.to_group.is_some() {
         plan.may_be_incomplete = tools_common::may_hide_topics(admin).await;
     }
+    plan.standalone.iter().for_each(super::warn_of_standalone);
     out.print(&if command.execute { plan.apply(admin, &Unattended).await? } else { plan }, print_plan)
 }
 

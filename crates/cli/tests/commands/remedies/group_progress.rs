@@ -190,6 +190,29 @@ fn a_consumer_that_uses_assign_is_never_called_abandoned() {
 }
 
 #[test]
+fn changing_the_offsets_of_a_consumer_that_uses_assign_causes_a_warning() {
+    let site = site();
+    let warns = |command: &str| {
+        let output = site.run(command, "");
+        assert!(output.status.success(), "{command}: {output:?}");
+        String::from_utf8(output.stderr).unwrap().contains("uses assign()")
+    };
+    for command in [
+        "group reset-offsets GROUP -t jobs --to-earliest",
+        "group reset-offsets GROUP -t jobs --to-earliest --execute -o json",
+        "group delete-offsets GROUP -t jobs --dry-run",
+        "group delete GROUP",
+    ] {
+        site.ok("group reset-offsets stopped -t jobs --to-offset 1 --execute");
+        assert!(!warns(&command.replace("GROUP", "stopped")), "{command}");
+        site.until(|| {
+            Application::connect(&site).commit(&site, 50);
+            warns(&command.replace("GROUP", "flink")).then_some(())
+        });
+    }
+}
+
+#[test]
 fn all_views_agree_on_a_share_group() {
     let site = site();
     site.ok("config alter group queue --set share.auto.offset.reset=earliest --set share.delivery.count.limit=2");

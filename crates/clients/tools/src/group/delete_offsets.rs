@@ -9,7 +9,7 @@ use tools_common::{
     Change, Error, Operation, Plan, Progress, RequiredAcl, Resource, ResultExt as _, ToJson, Value as PlanValue, stale,
 };
 
-use super::{GroupGuard, is_share, positions};
+use super::{GroupGuard, StandaloneConsumer, is_share, positions};
 
 /// The offsets to delete.
 #[derive(Debug)]
@@ -19,6 +19,7 @@ pub struct DeleteOffsetsPlan {
     /// By partition.
     pub offsets: Vec<(i32, Offset)>,
     pub is_applied: bool,
+    pub standalone: Option<StandaloneConsumer>,
     is_share: bool,
 }
 
@@ -37,7 +38,7 @@ impl DeleteOffsetsPlan {
         if described.members.iter().any(|member| member.assignment.iter().any(|name| name.topic == topic)) {
             return Err(GroupGuard::Subscribed { group: group.to_owned(), topic: topic.to_owned() }.into());
         }
-        let all = positions(admin, group, is_share).await.about(Resource::group(group))?;
+        let (all, standalone) = positions(admin, group, is_share).await.about(Resource::group(group))?;
         let offsets = all.iter().filter(|(name, _)| name.topic == topic);
         let mut offsets = offsets.map(|(name, position)| (name.partition, position.offset)).collect::<Vec<_>>();
         if offsets.is_empty() {
@@ -48,7 +49,7 @@ impl DeleteOffsetsPlan {
             return Err(GroupGuard::NoOffsetInPartition { group: group.to_owned(), partition }.into());
         }
         offsets.retain(|(index, _)| partitions.is_empty() || partitions.contains(index));
-        Ok(Self { group: group.to_owned(), topic: topic.to_owned(), offsets, is_applied: false, is_share })
+        Ok(Self { group: group.to_owned(), topic: topic.to_owned(), offsets, is_applied: false, standalone, is_share })
     }
 
     /// Fails if the group has committed since the plan was made.
@@ -64,7 +65,7 @@ impl DeleteOffsetsPlan {
 }
 
 impl Plan for &mut DeleteOffsetsPlan {
-    type Warning = Infallible;
+    type Warning = StandaloneConsumer;
     type Event = Infallible;
     type Outcome = ();
 
@@ -73,6 +74,10 @@ impl Plan for &mut DeleteOffsetsPlan {
             Change::new(TopicPartition::new(self.topic.as_str(), index), offset.into(), PlanValue::None)
         };
         self.offsets.iter().map(change).collect()
+    }
+
+    fn warnings(&self) -> Vec<StandaloneConsumer> {
+        self.standalone.iter().cloned().collect()
     }
 
     /// The coordinator rejects this while a member subscribes to the topic.

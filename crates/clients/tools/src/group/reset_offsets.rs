@@ -13,7 +13,7 @@ use tools_common::{
     Value as PlanValue, failure::LOOKUP_TIMEOUT, may_hide_topics,
 };
 
-use super::{GroupGuard, is_share, positions};
+use super::{GroupGuard, StandaloneConsumer, is_share, positions};
 use crate::{offsets::PartitionOffsets, topic::TopicGuard};
 
 /// The partitions whose offsets move.
@@ -75,15 +75,17 @@ pub struct ResetPlan {
     pub is_applied: bool,
     /// Whether the group has members, which have to stop before the offsets can move.
     pub has_members: bool,
+    pub standalone: Option<StandaloneConsumer>,
     /// Whether it is meant for all topics of a group, and ACLs may hide some.
     pub may_be_incomplete: bool,
     is_share: bool,
     topic_ids: TopicIds,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResetWarning {
     HasMembers,
+    Standalone(StandaloneConsumer),
     HiddenTopics,
 }
 
@@ -91,6 +93,7 @@ impl fmt::Display for ResetWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::HasMembers => "The group has active members. Stop them first, or the reset will be rejected.",
+            Self::Standalone(consumer) => return consumer.fmt(f),
             Self::HiddenTopics => "ACLs may hide some of this group's topics. Offsets in those topics are not reset.",
         })
     }
@@ -133,7 +136,7 @@ impl ResetPlan {
         let described = admin.describe_group(group).await;
         let is_share = described.as_ref().is_ok_and(is_share);
         let has_members = described.is_ok_and(|group| !group.members.is_empty());
-        let positions = positions(admin, group, is_share).await.about(Resource::group(group))?;
+        let (positions, standalone) = positions(admin, group, is_share).await.about(Resource::group(group))?;
         let is_of_all = matches!(scope, Scope::AllTopics) && !matches!(target, Target::Copied);
         let may_be_incomplete = is_of_all && may_hide_topics(admin).await;
         let partitions = match scope.named() {
@@ -188,6 +191,7 @@ impl ResetPlan {
             moves,
             is_applied: false,
             has_members,
+            standalone,
             may_be_incomplete,
             is_share,
             topic_ids,
@@ -218,7 +222,8 @@ impl Plan for ResetPlan {
 
     fn warnings(&self) -> Vec<ResetWarning> {
         let members = self.has_members.then_some(ResetWarning::HasMembers);
-        members.into_iter().chain(self.may_be_incomplete.then_some(ResetWarning::HiddenTopics)).collect()
+        let hidden = self.may_be_incomplete.then_some(ResetWarning::HiddenTopics);
+        [members, self.standalone.clone().map(ResetWarning::Standalone), hidden].into_iter().flatten().collect()
     }
 
     fn fingerprint(&self) -> Fingerprint {
@@ -259,7 +264,7 @@ async fn look_up_acls(admin: &Admin, group: &str, scope: Scope<'_>, source: &str
 /// The offsets of a group, for [`ResetPlan::copy`].
 async fn offsets_of(admin: &Admin, group: &str) -> Result<PartitionOffsets, Error> {
     let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
-    let positions = positions(admin, group, is_share).await.about(Resource::group(group))?;
+    let (positions, _) = positions(admin, group, is_share).await.about(Resource::group(group))?;
     if positions.is_empty() {
         let may_hide_topics = may_hide_topics(admin).await;
         return Err(GroupGuard::NothingToCopy { group: group.to_owned(), may_hide_topics }.into());
@@ -356,6 +361,7 @@ mod tests {
             moves: (0..partitions).map(one).collect(),
             is_applied: false,
             has_members: false,
+            standalone: None,
             may_be_incomplete: false,
             is_share: false,
             topic_ids: TopicIds::default(),

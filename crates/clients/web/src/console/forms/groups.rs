@@ -30,8 +30,8 @@ pub(super) async fn delete(visit: &Visit) -> Result<Proposal<'_>, FormError> {
     changes.extend(offsets.map(|(one, offset)| {
         Change::new(&one.partition, Value::Offset { offset, lag: one.progress.lag }, Value::None)
     }));
-    let in_use = "A consumer that assigns its own partitions has recently committed to this group. Stop it first.";
-    let mut warnings = Vec::from_iter((report.activity == Activity::Standalone).then(|| in_use.to_owned()));
+    let in_use = (report.activity == Activity::Standalone).then(|| group::StandaloneConsumer { group: id.to_owned() });
+    let mut warnings = Vec::from_iter(in_use.map(|consumer| consumer.to_string()));
     warnings.extend(error.map(|error| format!("Some offsets may be missing from this preview: {error}.")));
     let preview = Preview { changes, warnings, fingerprint: Fingerprint::of(&committed) };
     let proposal = Proposal::custom(preview, async move {
