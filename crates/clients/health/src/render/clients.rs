@@ -73,6 +73,10 @@ pub(super) fn advise(remedy: &ClientRemedy) -> Sentence {
             "start the table writer, or check its log. If the table is no longer needed: `milena group delete {}`",
             operands(&[group])
         ),
+        ClientRemedy::ResetUncommitted { group, has_others } if group.arrivals == Arrivals::Unknown => {
+            return say!["no action is needed if the group uses auto.offset.reset=latest to skip these records"]
+                .then(reset_uncommitted(group, *has_others));
+        }
         ClientRemedy::ResetUncommitted { group, has_others } => reset_uncommitted(group, *has_others),
         ClientRemedy::AwaitFirstRecord { group } => format!(
             "no action is needed if the group should only consume new records. Otherwise, check the consumers that {} \

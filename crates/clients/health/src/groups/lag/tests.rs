@@ -144,6 +144,17 @@ fn a_consumer_still_owes_commits_after_its_coordinator_has_moved() {
 }
 
 #[test]
+fn a_replay_is_not_urged_on_a_consumer_that_may_be_new() {
+    for (moved_at, may_be_new) in [(400, false), (600, true)] {
+        let group = Group { assigned_before: Some(minute(moved_at)), ..without_commits(None) };
+        let mut cluster = crate::fixtures::snapshot(&[], &[]);
+        cluster.groups = classify(vec![group], 500);
+        let advice = crate::problems::problems(&cluster)[0].text().helps.to_string();
+        assert_eq!(advice.starts_with("No action is needed if"), may_be_new, "{advice}");
+    }
+}
+
+#[test]
 fn a_stuck_partition_of_a_standalone_consumer_stays_reported() {
     // A partition that was merely quiet has an old commit too, but only recent records.
     for (offset, expected) in [(100, vec![TopicPartition::new("t", 1)]), (NOW - 5, Vec::new())] {
