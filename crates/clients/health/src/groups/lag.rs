@@ -177,6 +177,12 @@ impl Facts<'_> {
         all.filter(move |(place, progress)| self.is_overdue(group, *place, progress) == Some(true))
     }
 
+    /// The partitions with a lag that is not overdue.
+    pub(super) fn recent(&self, group: &Group) -> impl Iterator<Item = (Place, Progress)> {
+        let lagging = self.logs.progress(group, self.ends).filter(|(_, progress)| progress.lag > Some(0));
+        lagging.filter(move |(place, progress)| self.is_overdue(group, *place, progress) == Some(false))
+    }
+
     /// `unknown` has the partitions for which other lookups have failed.
     pub(super) fn classify(self, groups: Vec<Group>, mut unknown: SortedSet<Place>) -> Groups {
         let mut found = Groups::default();

@@ -52,9 +52,12 @@ pub(crate) async fn measure(
         facts.logs.starts.insert(place, found.offset);
         facts.logs.data_ends.extend(reported(found.data_end_offset).map(|offset| (place, offset)));
     }
-    // Fetching is too expensive for every small lag, so it is reserved for those that would be reported.
+    // Fetching is limited, so the lags that would be reported as problems get a round of their own.
     let overdue = groups.iter().flat_map(|group| facts.overdue(group));
     let tails = unchecked_tails(overdue.filter_map(|(place, it)| Some((place, it.next.or(it.log.start)?, it.log))));
+    facts.logs.data_ends.extend(fetch_data_ends(leaders, tails).await);
+    let recent = groups.iter().flat_map(|group| facts.recent(group));
+    let tails = unchecked_tails(recent.filter_map(|(place, it)| Some((place, it.next?, it.log))));
     facts.logs.data_ends.extend(fetch_data_ends(leaders, tails).await);
     let ahead = ahead.into_iter().map(|(_, one)| one).collect();
     Groups { ahead, ..facts.classify(groups, unknown.into_iter().collect()) }
