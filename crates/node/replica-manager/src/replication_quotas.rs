@@ -20,6 +20,9 @@ use super::{ReplicaManager, partition::Partition};
 /// The longest pause before the next check, because a limit may have been raised.
 const REST_MS_MAX: u64 = 1000;
 
+/// A response takes no further throttled partitions once it holds this fraction of a second's worth.
+const RESPONSES_PER_SECOND: i64 = 4;
+
 /// A limit in bytes a second. What exceeds it is a debt that shrinks at the rate of the current limit.
 #[derive(Debug, Default)]
 struct Throttle(Mutex<TokenBucket>);
@@ -54,14 +57,19 @@ impl ReplicaManager {
     }
 
     /// Until when a follower has to wait for records of a throttled partition that this node leads.
+    ///
+    /// `pending` are the throttled bytes in the response so far. They are recorded only once it is sent, and a whole
+    /// response could otherwise hold many seconds' worth.
     #[must_use]
     pub fn follower_throttled_until(
         &self,
         partition: &Partition,
         follower: BrokerId,
+        pending: i64,
         now: Monotonic,
     ) -> Option<Monotonic> {
-        self.record_sent_bytes(0, now).filter(|_| !partition.waits_for(follower))
+        let is_full = pending > self.limit("leader.replication.throttled.rate") / RESPONSES_PER_SECOND;
+        self.record_sent_bytes(0, now).or(is_full.then_some(now)).filter(|_| !partition.waits_for(follower))
     }
 
     /// Whether what a follower fetches of a partition that this node leads counts towards the limit.

@@ -134,6 +134,34 @@ fn a_reassignment_goes_no_faster_than_the_limits_of_leader_and_follower_allow() 
 }
 
 #[test]
+fn the_first_fetch_of_many_small_partitions_does_not_exceed_the_limit() {
+    const COUNT: i32 = 8;
+    let mut cluster = cluster(&[1]);
+    let assignments = Some((1..COUNT).map(|_| CreatePartitionsAssignment { broker_ids: vec![BrokerId(1)] }).collect());
+    let topics = vec![CreatePartitionsTopic { name: "t".into(), count: COUNT, assignments }];
+    let more = CreatePartitionsRequest { topics, timeout_ms: 10_000, validate_only: false };
+    assert_eq!(cluster.ask(0, 3, &more).results[0].error_code, ErrorCode::NONE);
+    set(&mut cluster, (4, ""), "leader.replication.throttled.rate", "16000");
+    cluster.pass(100);
+    for index in 0..COUNT {
+        let request = produce_request(1, &[("t", index, batch(&[&"x".repeat(8000)]))]);
+        assert_eq!(only_produced(cluster.ask(0, 9, &request)).error_code, ErrorCode::NONE);
+    }
+    cluster.blocked = Some((BrokerId(2), "fetcher"));
+    (0..COUNT).for_each(|index| reassign_partition(&mut cluster, index, &[1, 2]));
+    cluster.pass(100);
+    cluster.blocked = None;
+    let begin = cluster.now.mono;
+    cluster.until("the replicas are in sync", |cluster| {
+        let image = cluster.node(0).image();
+        image.topics.by_name("t").expect("a topic").partitions.values().all(|partition| partition.isr.len() == 2)
+    });
+    // 64 KB at 16 KB a second.
+    let seconds = cluster.now.mono.since(begin).as_secs_f64();
+    assert!((3.0..6.0).contains(&seconds), "{seconds} s");
+}
+
+#[test]
 fn producers_do_not_wait_for_a_new_replica_that_has_caught_up_and_is_limited() {
     let mut cluster = cluster_with(&[1], &[("replica.fetch.max.bytes", "5000")]);
     let broker_ids = vec![BrokerId(1)];

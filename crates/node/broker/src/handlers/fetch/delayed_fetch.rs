@@ -254,7 +254,7 @@ impl FetchOperation {
             awaits_remote: false,
         };
         protocol::visits::add(self.partitions.len());
-        let mut remaining_bytes = i64::from(self.max_bytes);
+        let (mut remaining_bytes, mut throttled_bytes) = (i64::from(self.max_bytes), 0);
         let (mut downloads, mut remote_budget) = (Vec::new(), remaining_bytes);
         let permissions =
             self.permissions.as_ref().map(|permissions| permissions.refreshed(replicas.metadata_cache.image(), now));
@@ -330,7 +330,8 @@ impl FetchOperation {
                     let follower = self.follower.filter(|id| replicas.is_throttled_follower(&partition, *id));
                     if let (Some(follower), Ok(read)) = (follower, &mut read)
                         && read.range.is_some()
-                        && let Some(until) = replicas.follower_throttled_until(&partition, follower, now)
+                        && let Some(until) =
+                            replicas.follower_throttled_until(&partition, follower, throttled_bytes, now)
                     {
                         // Treat the follower as if it were at the end, so that it waits.
                         (read.range, read.readable_end) = (None, requested.offset);
@@ -340,6 +341,7 @@ impl FetchOperation {
                         PartitionResult { recheck, is_throttled: follower.is_some(), ..self.partition_result(read) };
                     let bytes = result.range.as_ref().map_or(0, |range| range.len as i64);
                     read_results.bytes += bytes;
+                    throttled_bytes += if result.is_throttled { bytes } else { 0 };
                     remaining_bytes = (remaining_bytes - bytes).max(0);
                     remote_budget -= if result.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
