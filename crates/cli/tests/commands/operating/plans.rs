@@ -1,6 +1,9 @@
 //! What happens if the cluster changes between planning and applying.
 
-use client::{Admin, ClusterOptions};
+use client::{
+    Admin, ClusterOptions,
+    admin::{ConfigResource, ResourceType},
+};
 use protocol::types::BrokerId;
 use serde_json::json;
 use tools::{
@@ -48,6 +51,25 @@ async fn a_script_tolerates_a_concurrent_run_and_a_new_broker() {
     let drain = DrainPlan::new(&admin, vec![BrokerId(2)], None, &Unattended).await.unwrap();
     cluster.add_broker(3, "");
     drain.apply(&admin, &Unattended).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_default_throttle_does_not_replace_one_that_was_set_after_planning() {
+    const RATE: &str = "leader.replication.throttled.rate";
+    let cluster = Cluster::start("");
+    let admin = connect(&cluster).await;
+    let balance = BalancePlan::new(&admin, None, &Unattended).await.unwrap();
+    cluster.ok(&format!("config alter broker default --set {RATE}=12345"));
+    let resource = ConfigResource { kind: ResourceType::Broker, name: String::new() };
+    let rate = async || admin.describe_configs(&resource, Some(&[RATE]), false).await.unwrap().pop()?.value;
+    let mut retry = admin.cluster().retry();
+    while rate().await.is_none() {
+        assert!(retry.again().await);
+    }
+    balance.apply(&admin, &Unattended).await.unwrap();
+    // A broker that knows this topic also knows all earlier changes.
+    cluster.produce("later", "a");
+    assert_eq!(rate().await.as_deref(), Some("12345"));
 }
 
 #[tokio::test]

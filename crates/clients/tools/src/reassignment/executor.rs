@@ -135,8 +135,8 @@ impl<'a> Executor<'a> {
         write_rates: WriteRates,
         up: &SortedSet<BrokerId>,
     ) -> Result<(), Error> {
+        let throttle = throttle.apply(self.admin).await?;
         (self.rate, self.write_rates) = (throttle.rate, write_rates);
-        throttle.apply(self.admin).await?;
         warn(self.progress, throttle.override_warnings(self.admin, up).await?);
         if throttle::needs_replica_lists(self.admin, up).await? {
             let active = ThrottledReplicas::adopt_active(self.admin).await?;

@@ -45,8 +45,9 @@ pub(super) struct Throttle {
     /// Bytes per second.
     pub(super) rate: u64,
     resource: ConfigResource,
-    /// The configs to set. Unless the user gave a rate, existing values are kept.
-    configs: Vec<&'static str>,
+    names: &'static [&'static str],
+    /// Whether the user gave the rate. If not, existing values are kept.
+    is_explicit: bool,
 }
 
 impl Throttle {
@@ -69,31 +70,34 @@ impl Throttle {
     async fn resolve(
         admin: &Admin,
         resource: ConfigResource,
-        names: &[&'static str],
+        names: &'static [&'static str],
         rate: Option<u64>,
     ) -> Result<Self, AdminError> {
-        if let Some(rate) = rate {
-            return Ok(Self { rate, resource, configs: names.to_vec() });
-        }
-        let mut set = admin.repeating(async || admin.describe_configs(&resource, Some(names), false).await).await?;
-        set.retain(|config| config.source != ConfigSource::Default && config.value.is_some());
-        let rate = set.iter().filter_map(|config| config.value.as_ref()?.parse().ok()).min().unwrap_or(DEFAULT_RATE);
-        let configs = names.iter().copied().filter(|name| !set.iter().any(|config| config.name == *name)).collect();
-        Ok(Self { rate, resource, configs })
+        let is_explicit = rate.is_some();
+        let rate = match rate {
+            Some(rate) => rate,
+            None => configured(admin, &resource, names).await?.0,
+        };
+        Ok(Self { rate, resource, names, is_explicit })
     }
 
     fn blocks(&self, moves: &Moves) -> bool {
         self.rate == 0 && moves.copies() > 0
     }
 
-    pub(super) async fn apply(&self, admin: &Admin) -> Result<(), Error> {
-        let value = Some(self.rate.to_string());
+    /// Returns the throttle that is now in effect. Someone may have configured a rate since the plan was made.
+    pub(super) async fn apply(&self, admin: &Admin) -> Result<Self, Error> {
+        let (rate, names) = match self.is_explicit {
+            true => (self.rate, self.names.to_vec()),
+            false => configured(admin, &self.resource, self.names).await?,
+        };
+        let value = Some(rate.to_string());
         let set = |name: &&str| ConfigChange { name: (*name).to_owned(), op: ConfigOp::Set, value: value.clone() };
-        let changes = self.configs.iter().map(set).collect::<Vec<_>>();
+        let changes = names.iter().map(set).collect::<Vec<_>>();
         if !changes.is_empty() {
             admin.repeating(async || admin.alter_configs(&self.resource, &changes, false).await).await?;
         }
-        Ok(())
+        Ok(Self { rate, resource: self.resource.clone(), ..*self })
     }
 
     /// Warns if a new replica might never catch up with producers.
@@ -123,6 +127,18 @@ impl Throttle {
         }
         Ok(warnings)
     }
+}
+
+/// The lowest rate in these configs or else the default, and the configs that are not set.
+async fn configured(
+    admin: &Admin,
+    resource: &ConfigResource,
+    names: &[&'static str],
+) -> Result<(u64, Vec<&'static str>), AdminError> {
+    let mut set = admin.repeating(async || admin.describe_configs(resource, Some(names), false).await).await?;
+    set.retain(|config| config.source != ConfigSource::Default && config.value.is_some());
+    let rate = set.iter().filter_map(|config| config.value.as_ref()?.parse().ok()).min().unwrap_or(DEFAULT_RATE);
+    Ok((rate, names.iter().copied().filter(|name| !set.iter().any(|config| config.name == *name)).collect()))
 }
 
 /// `None` addresses the cluster-wide default.
