@@ -8,7 +8,7 @@ use client::{
 };
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{ErrorCode, sorted::SortedSet, types::BrokerId};
-use tools_common::{check_transactions, human, may_hide_topics};
+use tools_common::{acls_hide_topics, check_transactions, human};
 
 use super::Brokers;
 
@@ -21,7 +21,7 @@ pub(crate) async fn of_topics(
 ) -> Result<(), AdminError> {
     of_stored_topics(admin, topics, brokers).await?;
     match nodes.iter().find(|node| !lists_all(brokers.dirs(node.id))) {
-        Some(silent) if may_hide_topics(admin).await => Err(may_have_hidden_topics(silent.id).into()),
+        Some(silent) if acls_hide_topics(admin).await? => Err(may_have_hidden_topics(silent.id).into()),
         _ => Ok(()),
     }
 }
@@ -69,7 +69,7 @@ pub(crate) async fn of_transactions(admin: &Admin, topics: &[Topic]) -> Result<(
 
 /// Checks that we see all topics of which a broker has replicas.
 pub(crate) async fn of_broker(admin: &Admin, nodes: &[ClusterNode], id: BrokerId) -> Result<(), AdminError> {
-    if nodes.iter().all(|node| node.id != id) || !may_hide_topics(admin).await {
+    if nodes.iter().all(|node| node.id != id) || !acls_hide_topics(admin).await? {
         return Ok(());
     }
     let mut brokers = Brokers::of(nodes, now());

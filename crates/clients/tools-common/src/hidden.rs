@@ -7,6 +7,8 @@ use client::{
 };
 use protocol::{ErrorCode, messages::describe_transactions::DescribeTransactionsRequest, sorted::SortedSet};
 
+use crate::failure::is_denied;
+
 /// Kafka's codes in an ACL.
 const TOPIC: i8 = 2;
 const TRANSACTIONAL_ID: i8 = 5;
@@ -17,14 +19,19 @@ const ANY_OTHER: &str = "milena-any-other-topic";
 
 /// Whether lists of topics, and the offsets of groups, may lack topics.
 pub async fn may_hide_topics(admin: &Admin) -> bool {
+    acls_hide_topics(admin).await.unwrap_or(true)
+}
+
+/// The same for a caller that advises more permissions, which would not help if a request has failed.
+pub async fn acls_hide_topics(admin: &Admin) -> Result<bool, AdminError> {
     let names = match examples(admin, TOPIC).await {
         Ok(names) => names,
-        Err(error) => return !is_without_acls(&error),
+        Err(error) if is_without_acls(&error) => return Ok(false),
+        Err(error) if is_denied(&error) => return Ok(true),
+        Err(error) => return Err(error),
     };
-    match admin.topics(Some(&names.iter().map(String::as_str).collect::<Vec<_>>())).await {
-        Ok(topics) => topics.iter().any(|topic| topic.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-        Err(_) => true,
-    }
+    let topics = admin.topics(Some(&names.iter().map(String::as_str).collect::<Vec<_>>())).await?;
+    Ok(topics.iter().any(|topic| topic.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED))
 }
 
 /// Whether the list of groups may lack some. The right to read ACLs is also the right to list all groups.

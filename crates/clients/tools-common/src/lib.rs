@@ -26,7 +26,7 @@ pub use data_type::{DataType, RecordTypes, hex};
 pub use error::{
     Activity, Batch, BatchError, Error, ErrorKind, Guard, Listed, Operation, RequiredAcl, Resource, ResultExt, Usage,
 };
-pub use hidden::{check_transactions, may_hide_groups, may_hide_topics, may_hide_transactions};
+pub use hidden::{acls_hide_topics, check_transactions, may_hide_groups, may_hide_topics, may_hide_transactions};
 pub use json::{List, ToJson};
 pub use jvm_options::{JvmOptions, Uses};
 pub use plan::{Change, Fingerprint, Plan, Progress, TopicIds, Unattended, Value, cancellable, stale};

@@ -6,6 +6,7 @@ use client::{
 };
 use protocol::types::BrokerId;
 use serde_json::json;
+use testkit::process::Signal;
 use tools::{
     group::{
         delete_offsets::DeleteOffsetsPlan,
@@ -70,6 +71,16 @@ async fn the_default_throttle_does_not_replace_one_that_was_set_after_planning()
     // A broker that knows this topic also knows all earlier changes.
     cluster.produce("later", "a");
     assert_eq!(rate().await.as_deref(), Some("12345"));
+}
+
+#[tokio::test]
+async fn a_failed_request_does_not_pass_for_an_acl_that_hides_topics() {
+    let mut cluster = Cluster::start("");
+    let admin = connect(&cluster).await;
+    assert!(!tools_common::acls_hide_topics(&admin).await.unwrap());
+    cluster.end(1, Signal::KILL);
+    let error = tools_common::acls_hide_topics(&admin).await.unwrap_err();
+    assert!(!tools_common::failure::is_denied(&error), "{error}");
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
-use tools_common::{Error, may_hide_topics};
+use tools_common::{Error, acls_hide_topics};
 
 use super::{ReassignmentGuard, Warning, throttle};
 
@@ -106,7 +106,7 @@ impl Snapshot {
         check_nothing_is_hidden(admin, &topics, sizes.keys()).await?;
         // The broker would be reported as empty while it may hold the only replica of a hidden topic.
         if let Some(id) = drained.iter().find(|id| brokers.contains_key(id) && !listed.contains(id))
-            && may_hide_topics(admin).await
+            && admin.repeating(async || acls_hide_topics(admin).await).await?
         {
             return Err(AdminError::from(may_have_hidden_topics(*id)).into());
         }
