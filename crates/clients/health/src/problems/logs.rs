@@ -56,6 +56,8 @@ pub enum LogRemedy {
         topic: String,
         partitions: Vec<i32>,
     },
+    /// The brokers have rejected a discard, because it could expose aborted records.
+    ResolveAmbiguousTransactions,
     ClearObstacle(DiscardObstacle),
     UpgradeBrokers(Vec<BrokerId>),
     FixFileAccess,
@@ -121,7 +123,13 @@ fn remedies(snapshot: &ClusterSnapshot, problem: &LogProblem, affected: Vec<Brok
         LogCondition::Lost { obstacle: Some(obstacle), .. } => LogRemedy::ClearObstacle(obstacle.clone()),
         LogCondition::Lost { topic, obstacle: None } => {
             let partitions = distinct(problem.faults.iter().map(|(_, fault)| fault.partition));
-            LogRemedy::DiscardLost { topic: topic.clone(), partitions }
+            let mut repairs = problem.faults.iter().filter_map(|(_, fault)| fault.repair.as_ref());
+            let was_rejected = repairs.any(|repair| repair.ambiguous_transactions.is_some());
+            let steps = [
+                Some(LogRemedy::DiscardLost { topic: topic.clone(), partitions }),
+                was_rejected.then_some(LogRemedy::ResolveAmbiguousTransactions),
+            ];
+            return steps.into_iter().flatten().map(Remedy::Log).collect();
         }
         LogCondition::NeedsSpace => LogRemedy::FreeSpace(affected),
         LogCondition::Unsupported => LogRemedy::UpgradeBrokers(affected),
@@ -167,6 +175,17 @@ mod tests {
         let text = problem.text();
         assert_eq!(text.why.to_string(), "t-0 lacks offsets 5-8 on brokers 1, 2 and 3");
         assert!(text.helps.to_string().contains("`milena topic discard-lost -p 0 t`"), "{}", text.helps);
+    }
+
+    #[test]
+    fn a_rejected_discard_is_mentioned() {
+        let mut cluster = with_hole(&[], RepairState::Lost);
+        let mentions_it =
+            |cluster: &ClusterSnapshot| problems(cluster)[0].text().helps.to_string().contains("rejected");
+        assert!(!mentions_it(&cluster));
+        let fault = &mut cluster.status(1).logs.as_mut().unwrap().faults.items[0];
+        fault.repair.as_mut().unwrap().ambiguous_transactions = Some(vec![3].into());
+        assert!(mentions_it(&cluster));
     }
 
     #[test]

@@ -123,6 +123,11 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
                 command
             ]
         }
+        LogRemedy::ResolveAmbiguousTransactions => {
+            say!["the last discard was rejected, because the outcome of some transactions is unknown"].then(
+                "trim the partition beyond the lost offsets instead, or add --force, which may expose aborted records",
+            )
+        }
         LogRemedy::ClearObstacle(obstacle) => say!["the records cannot be discarded yet: ", obstacle.to_string()],
         LogRemedy::UpgradeBrokers(ids) => say!["upgrade ", ids, " to a release of Milena that repairs its logs"]
             .then("first run `milena cluster can-stop ID`, which warns if stopping a broker would lose records"),
