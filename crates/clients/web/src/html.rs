@@ -185,13 +185,7 @@ pub fn link(path: &str, query: &[(&str, &str)]) -> String {
         link.push(if i == 0 { '?' } else { '&' });
         link.push_str(name);
         link.push('=');
-        for byte in value.bytes() {
-            match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => link.push(char::from(byte)),
-                // Writing to a String cannot fail.
-                _ => _ = write!(link, "%{byte:02X}"),
-            }
-        }
+        link.push_str(&http::encoded_value(value));
     }
     link
 }

@@ -75,7 +75,7 @@ impl Read for HyperIo<'_> {
         for &byte in read.filled() {
             self.is_in_request_line &= byte != b'\n';
             if self.is_in_request_line && b"\"<>".contains(&byte) && into.remaining() >= ESCAPE_LEN {
-                into.put_slice(format!("%{byte:02X}").as_bytes());
+                into.put_slice(percent_encoding::percent_encode_byte(byte).as_bytes());
             } else {
                 into.put_slice(&[byte]);
             }

@@ -9,7 +9,7 @@ use hyper::{
     http::request::Parts,
 };
 
-use crate::{Response, Status};
+use crate::{Response, Status, percent::decoded};
 
 /// The head of a request.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -174,44 +174,6 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-/// Text as it was before a browser put it into an address.
-fn decoded(text: &str) -> String {
-    String::from_utf8_lossy(&decoded_bytes(text, b' ')).into_owned()
-}
-
-/// The same for a part of a path, in which a plus is itself. `None` if it is not UTF-8.
-#[must_use]
-pub fn decoded_segment(text: &str) -> Option<String> {
-    String::from_utf8(decoded_bytes(text, b'+')).ok()
-}
-
-/// Text for a part of a path or a query. Dots alone would mean the directory.
-#[must_use]
-pub fn encoded(text: &str) -> String {
-    let is_dots = text.bytes().all(|byte| byte == b'.');
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) && !is_dots {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
-}
-
-fn decoded_bytes(text: &str, plus: u8) -> Vec<u8> {
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
-    while let [first, after @ ..] = rest {
-        let code = after
-            .get(..2)
-            .filter(|hex| hex.iter().all(u8::is_ascii_hexdigit))
-            .and_then(|hex| std::str::from_utf8(hex).ok())
-            .filter(|_| *first == b'%');
-        (rest, _) = match code.and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
-            Some(byte) => (&after[2..], bytes.push(byte)),
-            None => (after, bytes.push(if *first == b'+' { plus } else { *first })),
-        };
-    }
-    bytes
-}
-
 /// Whether a host is an address or `localhost`. Other websites cannot have these names, so a page that was opened under
 /// one is not theirs.
 #[must_use]
@@ -231,11 +193,6 @@ mod tests {
         assert_eq!((request.path.as_str(), request.host.as_str()), ("/console/topic", "[::1]"));
         assert_eq!((request.get("name"), request.get("x"), request.get("none")), ("a/\u{fc} b", "", ""));
         assert!(request.has("x") && !request.has("none"));
-        assert_eq!(decoded("100%+%4"), "100% %4");
-        for text in ["a+b/c%d é", ".."] {
-            assert_eq!(decoded_segment(&encoded(text)).as_deref(), Some(text));
-        }
-        assert_eq!(decoded_segment("a+%+1").as_deref(), Some("a+%+1"));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use super::{Class, Endpoint, LOGIN_HANDLER, Place, RETRIEVER, VALIDATOR, strimzi};
@@ -126,15 +127,11 @@ impl Refresh {
     }
 }
 
-/// A value in a form.
+/// A value in a form, as Java's `URLEncoder` writes it.
 #[must_use]
 pub fn form_encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte) => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'*').remove(b' ');
+    utf8_percent_encode(text, ENCODED).to_string().replace(' ', "+")
 }
 
 fn form<'a>(fields: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> String {

@@ -185,3 +185,8 @@ fn a_token_is_renewed_when_java_would_renew_it() {
     let after = |seconds: u64| request.refresh.after_ms(seconds * 1000, 0.0) / 1000;
     assert_eq!([after(10), after(300), after(600), after(3600)], [8, 240, 300, 2880]);
 }
+
+#[test]
+fn a_form_value_is_encoded_as_in_java() {
+    assert_eq!(form_encoded("a-_.* ~+&=/é"), "a-_.*+%7E%2B%26%3D%2F%C3%A9");
+}
