@@ -33,7 +33,7 @@ const CRATES: &[(&str, &str)] = &[
     ("io/storage", "protocol"),
     ("io/objects", "storage"),
     ("io/tls", "protocol security"),
-    ("io/http", ""),
+    ("io/http", "security tls"),
     ("io/identity", "protocol security tls http"),
     ("io/providers", "protocol security metadata"),
     ("io/server", "protocol security tls http identity storage metadata providers coordinator objects node/"),

@@ -15,6 +15,7 @@ mod commands;
 mod listener;
 #[cfg(target_os = "linux")]
 mod memory;
+mod remote;
 mod topics;
 mod turns;
 

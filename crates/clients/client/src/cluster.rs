@@ -79,9 +79,20 @@ pub struct ClusterOptions {
 pub struct RegistryOptions {
     /// Separated by commas. A URL may have a password.
     pub urls: Option<security::secret::Secret>,
-    /// `user:password`.
-    pub login: Option<security::secret::Secret>,
+    pub login: Option<RegistryLogin>,
     pub tls: Option<Result<tls::Connector, String>>,
+    pub proxy: Option<Result<security::url::Proxy, &'static str>>,
+}
+
+/// The credentials for a schema registry.
+#[derive(Clone, Debug)]
+pub enum RegistryLogin {
+    /// `user:password`.
+    Basic(security::Secret),
+    /// The same, taken from the cluster's SASL credentials.
+    Inherited(security::Secret),
+    /// Confluent Cloud also requires the two IDs.
+    Bearer { token: security::Secret, logical_cluster: Option<String>, identity_pool: Option<String> },
 }
 
 impl ClusterOptions {

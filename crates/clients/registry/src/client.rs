@@ -15,8 +15,10 @@ use crate::{
 };
 
 mod remote;
+mod url;
 
-pub use remote::{REALM, Remote, Url};
+pub use remote::{Access, REALM, Remote};
+pub use url::Url;
 
 /// Clones share its connection, and the schemas that it has parsed.
 #[derive(Clone, Debug)]

@@ -197,7 +197,7 @@ fn apply_to<'a>(
     }
     options.registry = registry::options(properties, options.connect.login.as_deref());
     let was_asked = |name: &str| asked.borrow().iter().any(|asked: &String| asked == name);
-    unused.retain(|name| !translated.has_used(name) && !registry::is_read(name) && !was_asked(name));
+    unused.retain(|name| !translated.has_used(name) && !registry::is_read(name, &options.registry) && !was_asked(name));
     Ok(unused)
 }
 

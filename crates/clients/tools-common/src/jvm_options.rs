@@ -170,7 +170,7 @@ impl JvmOptions {
         file.map_err(|error| format!("{path}: {error}"))
     }
 
-    /// What counts for logins by OAUTHBEARER and GSSAPI.
+    /// What counts for logins by OAUTHBEARER and GSSAPI, and for HTTP proxies.
     pub fn of_logins(&self) -> Jvm {
         let counts =
             |name: &str| ["oauth.", "java.security.krb5.", "http.", "https."].iter().any(|it| name.starts_with(it));

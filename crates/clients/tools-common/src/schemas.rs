@@ -11,11 +11,13 @@ use client::{ClusterOptions, escape};
 pub use registry::codec::{Decoder, Encoder, Filter, Part};
 use registry::{
     ApiError, Client, Code, Options, Registry,
-    client::{Remote, Stored, Url},
+    client::{Access, Remote, Stored, Url},
     codec::Known,
     subject,
 };
 use schema::{Format, framing::SchemaId};
+
+use crate::JvmOptions;
 
 mod add;
 mod describe;
@@ -96,12 +98,15 @@ pub fn remote(options: &ClusterOptions, urls: Option<&Urls>) -> Result<Option<Cl
     let of_file = of_file.transpose().map_err(|why| invalid("schema.registry.url", why))?;
     let option = urls.map(|urls| escape::for_shell(&urls.to_string()));
     let Some(Urls(urls)) = urls.or(of_file.as_ref()) else { return Ok(None) };
-    // A login goes only to the registry with which it was named.
-    let is_named = |url: &Url| of_file.iter().all(|named| named.0.iter().any(|it| it.is_at(url)));
-    let login = options.registry.login.clone().filter(|_| urls.iter().all(is_named));
+    // The file's credentials and proxy are only for the registry that it names.
+    let is_named = urls.iter().all(|url| of_file.iter().all(|named| named.0.iter().any(|it| it.is_at(url))));
+    let login = options.registry.login.clone().filter(|_| is_named);
+    let proxy = options.registry.proxy.clone().filter(|_| is_named);
+    let proxy = proxy.transpose().map_err(|why| SchemaError::Input(why.to_owned()))?;
     let tls = options.registry.tls.clone().filter(|_| urls.iter().any(Url::has_tls));
     let tls = tls.transpose().map_err(|why| invalid("schema.registry.ssl", &why))?.or(options.connect.tls.clone());
-    let remote = Remote::new(urls.clone(), (login, options.connect.login.clone()), tls, options.retry_for);
+    let (cluster_login, jvm) = (options.connect.login.clone(), JvmOptions::of_tool().of_logins());
+    let remote = Remote::new(urls.clone(), Access { login, cluster_login, tls, proxy, jvm }, options.retry_for);
     Ok(Some(Client::at(remote.named_by(option))))
 }
 

@@ -14,6 +14,7 @@
 //! - [`jaas`]: the format in which Java programs keep users and passwords.
 //! - [`secret`]: text that no message may repeat.
 //! - [`ssl`]: what the configs `ssl.*` say.
+//! - [`url`]: the addresses of HTTP servers and their proxies.
 //!
 //! Source: Kafka `org.apache.kafka.common.security`.
 
@@ -32,6 +33,7 @@ pub mod sasl;
 pub mod secret;
 pub mod settings;
 pub mod ssl;
+pub mod url;
 
 pub use credentials::Credentials;
 pub use principal::Principal;

@@ -3,18 +3,19 @@
 //! Confluent's registry before 8.0 does not report the context in which it found an id. If schemas in a context have
 //! references, the URL has to include that context.
 
-use std::{cell::Cell, fmt, net::IpAddr, str::FromStr, sync::Arc, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
+use client::cluster::RegistryLogin;
 use http::client::{Connection, Reply, basic};
-use security::{Credentials, secret::Secret, ssl::SslConfig};
+use security::{Credentials, settings::Jvm, ssl::SslConfig, url::Proxy};
 use serde_json::Value;
-use tls::{Connector, Stream};
+use tls::Connector;
 use tokio::{
-    net::TcpStream,
     sync::Mutex,
     time::{Instant, sleep, timeout},
 };
 
+use super::Url;
 use crate::{ApiError, CONTENT_TYPE, Code, error::excerpt};
 
 /// The realm in which Milena's registry asks for a login of the cluster.
@@ -25,80 +26,6 @@ const ANSWER_BYTES_MAX: usize = 1 << 30;
 
 /// The pause before a request is sent again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
-
-/// `http[s]://[user:password@]host[:port][/path]`. It is shown without the login.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Url {
-    has_tls: bool,
-    login: Option<Secret>,
-    /// An IPv6 address has its brackets.
-    host: String,
-    port: u16,
-    /// Without the context. Requests name that in their subjects, because answers have those of other contexts, too.
-    path: String,
-    /// From `/contexts/.eu` at its end.
-    context: String,
-}
-
-impl FromStr for Url {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str = "expected http://HOST:PORT or https://HOST:PORT";
-        let (has_tls, rest) = match text.trim().split_once("://") {
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
-            _ => return Err(EXPECTED),
-        };
-        let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
-        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        let (host, port) = match authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().map_err(|_| EXPECTED)?),
-            None => (authority, if has_tls { 443 } else { 80 }),
-        };
-        if host.is_empty() || !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
-            return Err(EXPECTED);
-        }
-        let login = login.map(|login| http::decoded_segment(login).ok_or(EXPECTED)).transpose()?;
-        let path = path.trim_end_matches('/');
-        let (path, name) = path.rsplit_once("/contexts/").filter(|(_, name)| !name.contains('/')).unwrap_or((path, ""));
-        let (path, context) =
-            (path.to_owned(), crate::subject::context_in_path(&http::decoded_segment(name).ok_or(EXPECTED)?));
-        Ok(Self { has_tls, login: login.as_deref().map(Secret::from), host: host.to_owned(), port, path, context })
-    }
-}
-
-impl fmt::Display for Url {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}:{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.port, self.path)?;
-        if self.context.is_empty() { Ok(()) } else { write!(f, "/contexts/{}", http::encoded(&self.context)) }
-    }
-}
-
-impl Url {
-    #[must_use]
-    pub fn has_tls(&self) -> bool {
-        self.has_tls
-    }
-
-    /// The context that it ends with; empty for the default one.
-    #[must_use]
-    pub fn context(&self) -> &str {
-        &self.context
-    }
-
-    /// Whether both are one registry, whatever their contexts are.
-    #[must_use]
-    pub fn is_at(&self, other: &Self) -> bool {
-        (self.has_tls, &self.host, self.port, &self.path) == (other.has_tls, &other.host, other.port, &other.path)
-    }
-
-    /// Whether nobody on the way can read a password.
-    fn is_private(&self) -> bool {
-        let address = self.host.trim_matches(['[', ']']).parse::<IpAddr>();
-        self.has_tls || self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback())
-    }
-}
 
 fn is_failure(reply: &Reply) -> bool {
     reply.status >= 500
@@ -120,19 +47,29 @@ fn with_registry(text: &str, urls: &str) -> String {
     text.split('`').map(with_option).collect::<Vec<_>>().join("`")
 }
 
+/// How to reach a registry and authenticate to it.
+#[derive(Debug)]
+pub struct Access {
+    /// Credentials in a URL take precedence.
+    pub login: Option<RegistryLogin>,
+    /// They go only to a Milena registry that asks for them, and never unencrypted over a network or through a proxy.
+    pub cluster_login: Option<Arc<Credentials>>,
+    /// Without it, the system's CAs are trusted.
+    pub tls: Option<Connector>,
+    /// For all URLs. Without it, the options of the JVM choose a proxy for each.
+    pub proxy: Option<Proxy>,
+    pub jvm: Jvm,
+}
+
 #[derive(Debug)]
 pub struct Remote {
     /// The first that answers is used.
     urls: Vec<Url>,
     /// Where the search for it begins: behind the one that has failed last.
     first: Cell<usize>,
-    /// `user:password` for the registry.
-    login: Option<Secret>,
-    /// The login to the cluster. It goes only to a registry of Milena that asks for it, and never in the clear.
-    cluster_login: Option<Arc<Credentials>>,
-    /// Which of the URLs has asked for it.
+    access: Access,
+    /// Which of the URLs has asked for the cluster's credentials.
     asked_by: Cell<Option<usize>>,
-    tls: Option<Connector>,
     timeout: Duration,
     open: Mutex<Option<(usize, Connection)>>,
     /// The value of `--registry` for a shell, if that option has named the URLs.
@@ -140,16 +77,10 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Without `tls`, it trusts what the system trusts.
     #[must_use]
-    pub fn new(
-        urls: Vec<Url>,
-        (login, cluster_login): (Option<Secret>, Option<Arc<Credentials>>),
-        tls: Option<Connector>,
-        timeout: Duration,
-    ) -> Self {
+    pub fn new(urls: Vec<Url>, access: Access, timeout: Duration) -> Self {
         let (first, asked_by) = Default::default();
-        Self { urls, first, login, cluster_login, asked_by, tls, timeout, open: Mutex::default(), option: None }
+        Self { urls, first, access, asked_by, timeout, open: Mutex::default(), option: None }
     }
 
     /// The same, for a registry that a suggested command reaches only with this value of `--registry`.
@@ -166,28 +97,68 @@ impl Remote {
         self.option.as_ref().map_or_else(|| text.to_owned(), |urls| with_registry(text, urls))
     }
 
+    fn proxy(&self, url: &Url) -> Option<Proxy> {
+        self.access.proxy.clone().or_else(|| Proxy::of_jvm(&self.access.jvm, &url.server))
+    }
+
+    /// The proxy that can read the requests to this URL, and may respond in place of the registry.
+    fn plaintext_proxy(&self, url: &Url) -> Option<Proxy> {
+        self.proxy(url).filter(|_| !url.has_tls())
+    }
+
+    /// Whether nobody on the way can read a password.
+    fn is_private(&self, url: &Url) -> bool {
+        url.has_tls() || url.server.is_loopback() && self.proxy(url).is_none()
+    }
+
     async fn connect_to(&self, url: &Url) -> Result<Connection, Box<dyn std::error::Error>> {
-        let tls = match (url.has_tls, &self.tls) {
-            (true, None) => Some(tls::client(&SslConfig::read(|_| None)?)?),
-            (has_tls, tls) => tls.clone().filter(|_| has_tls),
+        let tls = match &self.access.tls {
+            None if url.has_tls() => Some(tls::client(&SslConfig::read(|_| None)?)?),
+            tls => tls.clone(),
         };
-        let stream = TcpStream::connect(format!("{}:{}", url.host, url.port)).await?;
-        stream.set_nodelay(true)?;
-        let mut connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
+        let proxy = self.proxy(url);
+        let open = || Connection::open(&url.server, proxy.as_ref(), tls.as_ref());
+        let mut connection = open().await?;
         // The kernel takes connections for a process that is frozen, and a proxy answers for one that is gone. The
         // request has no login, so a refusal will do.
         if self.urls.len() > 1 {
-            let (host, root) = (format!("{}:{}", url.host, url.port), format!("{}/", url.path));
-            let reply = connection.send(("GET", &root), &[("host", &host)], String::new(), ANSWER_BYTES_MAX).await?;
+            let reply =
+                connection.send(("GET", &format!("{}/", url.path)), &[], String::new(), ANSWER_BYTES_MAX).await?;
             if is_failure(&reply) {
                 return Err(format!("it responded with status {}", reply.status).into());
             }
             if !connection.is_ready().await {
-                let stream = TcpStream::connect(&host).await?;
-                connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
+                connection = open().await?;
             }
         }
         Ok(connection)
+    }
+
+    /// The headers that authenticate a request to the URL with this index.
+    async fn login_headers(&self, index: usize) -> Result<Vec<(&'static str, String)>, ApiError> {
+        let (url, mut headers) = (&self.urls[index], Vec::new());
+        let authorization = match (&url.login, &self.access.login, &self.access.cluster_login) {
+            (None, Some(RegistryLogin::Inherited(_)), _) if let Some(proxy) = self.plaintext_proxy(url) => {
+                return Err(Code::UNAUTHORIZED.because(format!(
+                    "With SASL_INHERIT, the cluster credentials would pass unencrypted through the proxy {proxy}. Use \
+                     HTTPS for {url}, or separate credentials in basic.auth.user.info."
+                )));
+            }
+            (Some(login), ..) | (None, Some(RegistryLogin::Basic(login) | RegistryLogin::Inherited(login)), _) => {
+                Some(basic(login.reveal()))
+            }
+            (None, Some(RegistryLogin::Bearer { token, logical_cluster, identity_pool }), _) => {
+                headers.extend(logical_cluster.clone().map(|id| ("target-sr-cluster", id)));
+                headers.extend(identity_pool.clone().map(|id| ("confluent-identity-pool-id", id)));
+                Some(format!("Bearer {}", token.reveal()))
+            }
+            (None, None, Some(credentials)) if self.asked_by.get() == Some(index) && self.is_private(url) => {
+                authorization(credentials).await?
+            }
+            (None, None, _) => None,
+        };
+        headers.extend(authorization.map(|value| ("authorization", value)));
+        Ok(headers)
     }
 
     async fn connect(&self) -> Result<(usize, Connection), ApiError> {
@@ -214,17 +185,10 @@ impl Remote {
             Some(kept) => kept,
             None => self.connect().await?,
         };
-        let url = &self.urls[index];
-        let own = url.login.as_ref().or(self.login.as_ref()).map(|login| basic(login.reveal()));
-        let of_cluster = self.cluster_login.as_ref().filter(|_| self.asked_by.get() == Some(index) && url.is_private());
-        let login = match (own, of_cluster) {
-            (None, Some(credentials)) => authorization(credentials).await?,
-            (own, _) => own,
-        };
-        let host = format!("{}:{}", url.host, url.port);
-        let mut headers = vec![("host", &*host), ("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
+        let (url, login) = (&self.urls[index], self.login_headers(index).await?);
+        let mut headers = vec![("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
         headers.push(("confluent-accept-unknown-properties", "true"));
-        headers.extend(login.as_deref().map(|login| ("authorization", login)));
+        headers.extend(login.iter().map(|(name, value)| (*name, value.as_str())));
         let target = format!("{}{target}", url.path);
         let sent = timeout(self.timeout, connection.send((method, &target), &headers, body.into(), ANSWER_BYTES_MAX));
         let why = match sent.await {
@@ -270,17 +234,21 @@ impl Remote {
     async fn ask(&self, method: &str, target: &str, body: &str) -> Result<Value, ApiError> {
         let (mut url, mut reply) = self.send(method, target, body).await?;
         let index = self.urls.iter().position(|one| std::ptr::eq(one, url));
-        if reply.challenge == REALM && self.cluster_login.is_some() && self.asked_by.replace(index) != index {
+        let has_cluster_login = self.access.cluster_login.is_some();
+        if reply.challenge == REALM && has_cluster_login && self.asked_by.replace(index) != index {
             (url, reply) = self.send(method, target, body).await?;
+        }
+        if let Some(redirect) = reply.redirect() {
+            return Err(Code::UNREACHABLE.because(format!("The registry at {url} {redirect}.")));
         }
         let answer = serde_json::from_slice::<Value>(&reply.body);
         let code = answer.as_ref().ok().and_then(|answer| u32::try_from(answer["error_code"].as_u64()?).ok());
         match (answer, code) {
             (Ok(answer), _) if reply.status == 200 => Ok(answer),
             (Ok(answer), Some(code)) => {
-                let is_withheld = reply.challenge == REALM && self.cluster_login.is_some() && !url.is_private();
+                let is_withheld = reply.challenge == REALM && has_cluster_login && !self.is_private(url);
                 let more = if is_withheld {
-                    " The cluster credentials are sent only over HTTPS or to this machine."
+                    " The cluster credentials are sent only over HTTPS, or to this machine without a proxy."
                 } else {
                     ""
                 };
@@ -290,8 +258,12 @@ impl Remote {
             _ => {
                 let text = String::from_utf8_lossy(&reply.body);
                 let (status, line) = (reply.status, excerpt(text.lines().next().unwrap_or_default()));
-                Err(Code::UNREACHABLE
-                    .because(format!("{url} does not appear to be a schema registry: status {status}, {line:?}.")))
+                let what = match self.plaintext_proxy(url) {
+                    Some(proxy) => format!("The request to {url} through the proxy {proxy} failed"),
+                    None if matches!(status, 401 | 403) => format!("The server at {url} denied the request"),
+                    None => format!("{url} does not appear to be a schema registry"),
+                };
+                Err(Code::UNREACHABLE.because(format!("{what}: status {status}, {line:?}.")))
             }
         }
     }
@@ -316,16 +288,5 @@ mod tests {
     fn an_error_of_tls_names_the_trust_store_of_the_registry() {
         let said = with_own_configs(&tls::TlsError::NoTrustStore.to_string());
         assert!(said.contains("set schema.registry.ssl.truststore.location"), "{said}");
-    }
-
-    #[test]
-    fn a_url_is_shown_without_its_login() {
-        let url = "HTTPS://ann:p%40ss/@w@[::1]/sr/".parse::<Url>().unwrap();
-        assert_eq!(url.to_string(), "https://[::1]:443/sr");
-        assert_eq!(url.login.as_ref().unwrap().reveal(), "ann:p@ss/@w");
-        assert!(!format!("{url:?}").contains("p@ss"));
-        for text in ["localhost:8081", "ftp://a", "http://", "http://a:b", "http://a/b c"] {
-            assert!(text.parse::<Url>().is_err(), "{text}");
-        }
     }
 }

@@ -167,7 +167,9 @@ fn the_options_of_strimzi_count_or_are_refused_by_name() {
 #[test]
 fn an_endpoint_follows_the_proxy_of_java_and_hides_its_query() {
     let endpoint = |jvm: &str| read(&format!("{KEYS}\n{jvm}"), "", Validation::read).unwrap().key_set.unwrap().endpoint;
-    let proxy = |jvm| if let Place::Http(address) = endpoint(jvm).place { address.proxy } else { None };
+    let proxy = |jvm| {
+        if let Place::Http(address) = endpoint(jvm).place { address.proxy.map(|proxy| proxy.to_string()) } else { None }
+    };
     assert_eq!(endpoint("").to_string(), "https://idp.example/keys (sasl.oauthbearer.jwks.endpoint.url)");
     assert_eq!(proxy("-Dhttps.proxyHost=p\n-Dhttps.proxyPort=3128").as_deref(), Some("p:3128"));
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use security::{Secret, oauth::Endpoint, settings::Jvm};
+use security::{Secret, url::Url};
 
 use super::{
     ServerConfigError, WEB, rule,
@@ -203,10 +203,8 @@ impl Oidc {
                 .asking_for(ISSUER));
             }
         };
-        let host = match Endpoint::of_url(issuer, ISSUER, &Jvm::default()).map(|endpoint| endpoint.place) {
-            Ok(security::oauth::Place::Http(address)) => address.host,
-            _ => return Err(rule(&[ISSUER], format!("{ISSUER}: expected https://HOST/PATH"))),
-        };
+        let host =
+            Url::parse(issuer).ok_or_else(|| rule(&[ISSUER], format!("{ISSUER}: expected https://HOST/PATH")))?.host;
         Ok(Some(Self {
             issuer: issuer.to_owned(),
             client_id,
