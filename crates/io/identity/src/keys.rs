@@ -19,6 +19,8 @@ enum Public {
     Rsa(RsaPublicKeyComponents<Vec<u8>>),
     /// With the names of its one algorithm.
     Curve(&'static [&'static str], UnparsedPublicKey<Vec<u8>>),
+    /// An uncompressed point. `ring` lacks this curve.
+    P521(Vec<u8>),
 }
 
 #[derive(Debug)]
@@ -45,8 +47,9 @@ fn public(key: &Value) -> Result<Public, &'static str> {
         (Some("RSA"), _) => Ok(Public::Rsa(RsaPublicKeyComponents { n: unpadded("n")?, e: unpadded("e")? })),
         (Some("EC"), Some("P-256")) => curve(&["ES256"], &ring_signature::ECDSA_P256_SHA256_FIXED, point(32)?),
         (Some("EC"), Some("P-384")) => curve(&["ES384"], &ring_signature::ECDSA_P384_SHA384_FIXED, point(48)?),
+        (Some("EC"), Some("P-521")) => Ok(Public::P521(point(66)?)),
         (Some("OKP"), Some("Ed25519")) => curve(&["EdDSA", "Ed25519"], &ring_signature::ED25519, number("x")?),
-        _ => Err("the key is not RSA, P-256, P-384 or Ed25519"),
+        _ => Err("the key is not RSA, P-256, P-384, P-521 or Ed25519"),
     }
 }
 
@@ -56,9 +59,12 @@ impl Key {
         if self.algorithm.as_ref().is_some_and(|own| own != algorithm) {
             return Err(OTHER);
         }
-        let checked = match self.public.as_ref().map_err(|reason| *reason)? {
-            Public::Curve(names, key) if names.contains(&&**algorithm) => key.verify(text.as_bytes(), signature),
-            Public::Curve(..) => return Err(OTHER),
+        let is_valid = match self.public.as_ref().map_err(|reason| *reason)? {
+            Public::Curve(names, key) if names.contains(&&**algorithm) => {
+                key.verify(text.as_bytes(), signature).is_ok()
+            }
+            Public::P521(point) if algorithm == "ES512" => tls::is_signed_with_p521(point, text.as_bytes(), signature),
+            Public::Curve(..) | Public::P521(_) => return Err(OTHER),
             Public::Rsa(key) => {
                 let parameters = match &**algorithm {
                     "RS256" => &ring_signature::RSA_PKCS1_2048_8192_SHA256,
@@ -69,10 +75,10 @@ impl Key {
                     "PS512" => &ring_signature::RSA_PSS_2048_8192_SHA512,
                     _ => return Err(OTHER),
                 };
-                key.verify(parameters, text.as_bytes(), signature)
+                key.verify(parameters, text.as_bytes(), signature).is_ok()
             }
         };
-        checked.map_err(|_| "the signature is invalid")
+        is_valid.then_some(()).ok_or("the signature is invalid")
     }
 }
 

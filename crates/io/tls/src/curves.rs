@@ -101,6 +101,13 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
+/// Verifies ECDSA with P-521 and SHA-512. `signature` has both numbers with a fixed length, as in JOSE's ES512.
+#[must_use]
+pub fn is_signed_with_p521(key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    p521::ecdsa::Signature::from_slice(signature)
+        .is_ok_and(|signature| P521_SHA512.verify_signature(key, message, signature.to_der().as_bytes()).is_ok())
+}
+
 /// A private key with P-521. Its `Debug` does not show the number.
 #[derive(Clone, Debug)]
 struct P521Key(Arc<p521::ecdsa::SigningKey>);

@@ -59,6 +59,7 @@ mod store;
 mod stream;
 mod verifier;
 
+pub use curves::is_signed_with_p521;
 pub use explain::{HandshakeFailure, explain};
 pub use groups::{ServerConfigs, needs_slow_groups};
 pub use host::{ends_in_number, is_for_host};
