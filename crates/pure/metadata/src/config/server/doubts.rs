@@ -1,6 +1,6 @@
 //! Warnings about well-formed values that name nothing that can exist, or that contradict another line of the file.
 
-use super::{About, HTTP, Notice, ServerConfig, WEB, listeners::parse_protocol_map};
+use super::{About, HTTP, Notice, ServerConfig, WEB, listeners::parse_protocol_map, web::OIDC_ISSUER};
 use crate::config::{
     access::Prefix, layers::BrokerLayers, providers::is_of_security, resolved::STATIC_LISTENER, table,
 };
@@ -19,6 +19,11 @@ impl ServerConfig {
             let text = "dynamic updates to keystores, truststores and passwords are ignored; fix the controller \
                  listener's dynamic configs, then restart without this line";
             doubts.push(notice(STATIC_LISTENER, text.to_owned()));
+        }
+        let is_set = |name: &str| self.file.get(name).is_some_and(|value| !value.trim().is_empty());
+        if !is_set(OIDC_ISSUER) {
+            let ignored = self.file.keys().filter(|key| key.starts_with("milena.web.oidc.") && is_set(key));
+            doubts.extend(ignored.map(|key| notice(key, format!("ignored, because {OIDC_ISSUER} is not set"))));
         }
         let unknown = |key: &String| Some(notice(key, format!("ignored; {}", self.lacks_listener(key)?)));
         doubts.extend(self.file.keys().filter_map(unknown));

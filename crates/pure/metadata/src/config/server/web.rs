@@ -51,6 +51,8 @@ pub struct Oidc {
     pub name: String,
 }
 
+pub(super) const OIDC_ISSUER: &str = "milena.web.oidc.issuer";
+
 const SESSION_KEY_MIN: usize = 32;
 
 /// What works without a login.
@@ -191,20 +193,20 @@ fn text<'a>(layers: BrokerLayers<'a>, name: &str) -> Option<&'a str> {
 
 impl Oidc {
     fn read(layers: BrokerLayers<'_>) -> Result<Option<Self>, ServerConfigError> {
-        const ISSUER: &str = "milena.web.oidc.issuer";
-        let (issuer, client_id) = match (text(layers, ISSUER), text(layers, "milena.web.oidc.client.id")) {
+        let (issuer, client_id) = match (text(layers, OIDC_ISSUER), text(layers, "milena.web.oidc.client.id")) {
             (None, None) => return Ok(None),
             (Some(issuer), Some(id)) => (issuer, id.to_owned()),
             _ => {
                 return Err(rule(
-                    &[ISSUER, "milena.web.oidc.client.id"],
-                    format!("single sign-on requires {ISSUER} and milena.web.oidc.client.id"),
+                    &[OIDC_ISSUER, "milena.web.oidc.client.id"],
+                    format!("single sign-on requires {OIDC_ISSUER} and milena.web.oidc.client.id"),
                 )
-                .asking_for(ISSUER));
+                .asking_for(OIDC_ISSUER));
             }
         };
-        let host =
-            Url::parse(issuer).ok_or_else(|| rule(&[ISSUER], format!("{ISSUER}: expected https://HOST/PATH")))?.host;
+        let host = Url::parse(issuer)
+            .ok_or_else(|| rule(&[OIDC_ISSUER], format!("{OIDC_ISSUER}: expected https://HOST/PATH")))?
+            .host;
         Ok(Some(Self {
             issuer: issuer.to_owned(),
             client_id,

@@ -463,3 +463,17 @@ fn no_password_is_in_the_debug_text() {
 fn a_suggested_name_comes_with_the_converted_value() {
     refused("log.retention.s=60", "did you mean log.retention.ms=60000?");
 }
+
+#[test]
+fn single_sign_on_configs_without_an_issuer_cause_a_warning() {
+    let listener = "milena.web.listener=:8081\n";
+    let provider = "milena.web.oidc.issuer=https://idp.example\nmilena.web.oidc.client.id=console\n";
+    for name in ["client.secret", "name", "principal.claim", "scope"].map(|name| format!("milena.web.oidc.{name}")) {
+        let warnings = told(&format!("{listener}{name}=hush"));
+        assert!(matches!(&warnings[..], [one] if one.contains(&name) && one.contains("issuer")), "{warnings:?}");
+        assert!(!warnings[0].contains("hush"));
+        for harmless in [format!("{listener}{name}="), format!("{listener}{provider}{name}=hush")] {
+            assert_eq!(told(&harmless), [""; 0]);
+        }
+    }
+}
