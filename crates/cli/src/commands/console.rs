@@ -101,8 +101,8 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
             bail!(crate::failure::Usage("--anonymous requires credentials in the --command-config file".to_owned()));
         }
         (options.own, options.authority) = (None, Some(web::Authority::Cluster(context.options().clone().into())));
-        (options.anonymous, options.anonymous_setting) =
-            (Anonymous::default(), "If the console has its own credentials, --anonymous ");
+        options.anonymous = Anonymous::default();
+        options.anonymous_setting = |open| format!("If the console has its own credentials, --anonymous {open}");
     }
     if context.out.is_json() {
         context.out.json(&json!({ "url": url(address, false) }))?;
@@ -139,7 +139,7 @@ fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) ->
         program: crate::terminal::program(Some(&cluster.bootstrap), None),
         hosts: vec![server::net::host::canonical_name()],
         anonymous: Anonymous::usual(address.ip().is_loopback()),
-        anonymous_setting: "--anonymous ",
+        anonymous_setting: |open| format!("--anonymous {open}"),
         shows_records_locally: false,
         is_secured: false,
         tls: None,
@@ -283,10 +283,7 @@ impl OfNode {
             single_sign_on,
             authenticates_certificates: self.config.authenticates_certificates,
             anonymous: anonymous.unwrap_or(options.anonymous),
-            anonymous_setting: match super::server::is_from_variables() {
-                true => "KAFKA_MILENA_WEB_ANONYMOUS=",
-                false => "milena.web.anonymous=",
-            },
+            anonymous_setting: anonymous_setting_of_node,
             tls: server.node().config.has_https(WEB).then(|| certificates(server, WEB)),
             proxies,
             read_rate,
@@ -301,6 +298,18 @@ impl OfNode {
             false => tracing::info!(%address, %anonymous, "serving the schema registry"),
         }
         Ok(())
+    }
+}
+
+fn anonymous_setting_of_node(open: Anonymous) -> String {
+    let is_in_kubernetes = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    match (super::server::is_from_variables(), is_in_kubernetes) {
+        (false, _) => format!("milena.web.anonymous={open}"),
+        (true, false) => format!("KAFKA_MILENA_WEB_ANONYMOUS={open}"),
+        // The chart generates all such variables from its values, and rejects them in extraEnv.
+        (true, true) => {
+            format!("`web.anonymous: [{open}]` in Helm values (without Helm, KAFKA_MILENA_WEB_ANONYMOUS={open})")
+        }
     }
 }
 

@@ -574,3 +574,27 @@ fn no_other_command_of_the_image_ignores_the_variables() {
     kafka.node = Some(spawn(dev.stdout(Stdio::null()).stderr(log)));
     kafka.wait_until("health");
 }
+
+#[test]
+fn the_console_advises_a_helm_value_only_in_kubernetes() {
+    for (more, advice) in [
+        ("", ". KAFKA_MILENA_WEB_ANONYMOUS=pages,schemas allows"),
+        ("\nKUBERNETES_SERVICE_HOST=127.0.0.1", ". `web.anonymous: [pages,schemas]` in Helm values"),
+    ] {
+        let (broker, controller, web) = (free_port(), free_port(), free_port());
+        let mut container = Container::new(&format!(
+            "KAFKA_NODE_ID=1
+             KAFKA_PROCESS_ROLES=broker,controller
+             KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}
+             KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+             KAFKA_CONTROLLER_QUORUM_VOTERS=1@127.0.0.1:{controller}
+             KAFKA_MILENA_WEB_LISTENER=127.0.0.1:{web}
+             KAFKA_MILENA_WEB_ANONYMOUS=pages{more}"
+        ));
+        container.start();
+        let mut stream = eventually(|| TcpStream::connect(("127.0.0.1", web)).ok());
+        stream.write_all(b"GET /subjects HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
+        let response = std::io::read_to_string(stream).unwrap();
+        assert!(response.contains(advice), "{response}");
+    }
+}

@@ -126,7 +126,7 @@ impl Options {
             return Ok(());
         }
         let needed = Anonymous { schemas: true, schema_changes: call.is_change(), ..open };
-        let opens = format!("{}{needed} allows anonymous access", self.anonymous_setting);
+        let opens = format!("{} allows anonymous access", (self.anonymous_setting)(needed));
         Err(match self.node() {
             Some(_) => Code::UNAUTHORIZED.because(format!("Authenticate as a cluster user. {opens}.")),
             None if self.is_secured => Code::FORBIDDEN.because(format!(
@@ -144,6 +144,6 @@ impl Options {
         } else {
             ""
         };
-        format!("The console is disabled{logins}. {}{needed} opens it to everyone.\n", self.anonymous_setting)
+        format!("The console is disabled{logins}. {} opens it to everyone.\n", (self.anonymous_setting)(needed))
     }
 }

@@ -73,9 +73,10 @@ pub struct Options {
     /// The names under which browsers may open the console, beside addresses and `localhost`.
     pub hosts: Vec<String>,
     pub registry: Registry,
-    /// What works without a login, and how the line begins that changes that.
+    /// What works without a login.
     pub anonymous: Anonymous,
-    pub anonymous_setting: &'static str,
+    /// The setting with which an operator opens these parts, for advice.
+    pub anonymous_setting: fn(Anonymous) -> String,
     /// Whether connections from this machine see records in any case.
     pub shows_records_locally: bool,
     /// Whether it belongs to a node with logins, ACLs or TLS.

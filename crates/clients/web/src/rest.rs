@@ -214,7 +214,8 @@ async fn get(Visit { state, request, arrived, .. }: &Visit, topic: &str) -> Resu
 }
 
 fn registry(state: &State) -> Result<registry::Client, Problem> {
-    let why = || format!("Access to schemas is disabled; add schemas to {}…", state.options.anonymous_setting);
+    let needed = metadata::config::server::Anonymous { schemas: true, ..state.options.anonymous };
+    let why = || format!("Access to schemas is disabled. {} enables it.", (state.options.anonymous_setting)(needed));
     state.registry().ok_or_else(|| Problem::new(Status::Forbidden, 1, why()))
 }
 

@@ -97,7 +97,7 @@ pub(crate) struct Visit {
 impl Options {
     /// A sentence that says how to get more than anonymous requests do.
     pub(crate) fn how_to_open(&self, needed: Anonymous) -> String {
-        let opens = format!("{}{needed} allows anonymous access.", self.anonymous_setting);
+        let opens = format!("{} allows anonymous access.", (self.anonymous_setting)(needed));
         if self.authority.is_some() { format!("Log in as a cluster user. {opens}") } else { opens }
     }
 }

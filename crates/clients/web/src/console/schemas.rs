@@ -32,8 +32,8 @@ pub(super) fn client(state: &State) -> Result<Client, Failure> {
     state.registry().ok_or_else(|| {
         let needed = metadata::config::server::Anonymous { schemas: true, ..state.options.anonymous };
         Failure::Closed(format!(
-            "Schemas are not available in this console. {}{needed} enables them.",
-            state.options.anonymous_setting
+            "Schemas are not available in this console. {} enables them.",
+            (state.options.anonymous_setting)(needed)
         ))
     })
 }
