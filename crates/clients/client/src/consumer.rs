@@ -283,6 +283,26 @@ impl Consumer {
         }
     }
 
+    /// Fails if a leader denies a Fetch of the first partition. Listing offsets requires only DESCRIBE, so a reader
+    /// that finds nothing to fetch would otherwise not notice that it lacks READ.
+    ///
+    /// # Errors
+    /// The Fetch is denied, or the leader is unavailable.
+    pub async fn check_authorized(&self) -> Result<(), ConsumeError> {
+        let Some((partition, offset)) = self.positions.first_key_value() else { return Ok(()) };
+        let asked = [(partition.clone(), self.cluster.topic_id(&partition.topic).await?, *offset)];
+        let connection = self.cluster.connection(Node::Broker(self.cluster.leader(partition).await?)).await?;
+        let version = connection.version::<FetchRequest<'_>>().map_err(ClusterError::from)?;
+        let request = FetchRequest { max_wait_ms: 0, min_bytes: 0, max_bytes: 0, ..self.request(&asked, version) };
+        let answer = connection.call(&request).await.map_err(ClusterError::from)?;
+        let response = answer.read::<FetchRequest<'_>>().map_err(ClusterError::from)?;
+        let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        match response.responses.iter().flat_map(|topic| &topic.partitions).any(|data| data.error_code == code) {
+            true => Err(ConsumeError::Partition { partition: partition.clone(), code }),
+            false => Ok(()),
+        }
+    }
+
     /// Waits before the next attempt, or returns the error if there is no time left.
     async fn again(&mut self, error: ConsumeError) -> Result<(), ConsumeError> {
         if error.is_retriable() && self.retry.again().await { Ok(()) } else { Err(error) }

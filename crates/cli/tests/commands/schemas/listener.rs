@@ -156,3 +156,18 @@ fn serializers_use_any_name_and_other_websites_none() {
         json!({ "schema": json!({ "type": "fixed", "name": "F", "size": 1, "doc": "x".repeat(2 << 20) }).to_string() });
     assert_eq!(web.add(&site, "large", &large)["error_code"], 42209);
 }
+
+#[test]
+fn a_read_without_records_is_denied_like_any_other() {
+    let (site, web) = secured("");
+    site.create("empty", "-p 2");
+    site.create("full", "-p 1");
+    site.produce("full", "a\n");
+    let status = |path: &str| web.send(&format!("GET /topics/{path}"), &login("bob", "b:b"), &Value::Null).0;
+    let paths = ["full/records", "empty/records", "full/records?offset=end", "full/records?offset=1&wait=1ms"];
+    site.ok("acl add User:bob describe topic '*'");
+    site.until(|| site.ok("acl list").contains("bob").then_some(()));
+    assert_eq!(paths.map(status), [403; 4]);
+    site.ok("acl add User:bob read topic '*'");
+    site.until(|| (paths.map(status) == [200; 4]).then_some(()));
+}

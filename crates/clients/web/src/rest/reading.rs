@@ -102,7 +102,11 @@ impl Reading<'_> {
             ..ConsumerOptions::default()
         };
         let (mut consumer, mut count) = (Consumer::new(cluster.clone(), options), 0);
+        let has_records = starts.iter().any(|(own, start)| *start < ends[own]);
         consumer.assign(starts);
+        if !has_records {
+            consumer.check_authorized().await?;
+        }
         // Only a fetch tells whether an offset behind the end is out of range.
         let (mut moved, mut has_fetched) = (Instant::now(), false);
         loop {
