@@ -82,6 +82,8 @@ pub struct ConnectOptions {
     pub login: Option<Arc<Credentials>>,
     /// Set if this client runs inside a node.
     pub node: Option<NodeIdentity>,
+    /// Why the node acts for an HTTP client instead of using that client's own credentials, if an ACL is the reason.
+    pub host_restriction: Option<String>,
     /// Where connections note the requests that change the cluster.
     pub last_change: LastChange,
     /// Called with the address of a broker and each wait that it names.
@@ -113,6 +115,7 @@ impl Default for ConnectOptions {
             tls: None,
             login: None,
             node: None,
+            host_restriction: None,
             last_change: LastChange::default(),
             on_wait: |_, _| {},
             waited: Arc::default(),
@@ -614,7 +617,8 @@ async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions)
         }
         // Otherwise, the requests would run with the node's permissions.
         if options.on_behalf_of().is_some() && !response.is_delegated {
-            return Err(ConnectError::DelegationUnsupported { address: address.to_owned() });
+            let host_restriction = options.host_restriction.clone();
+            return Err(ConnectError::DelegationUnsupported { address: address.to_owned(), host_restriction });
         }
         return Ok(Versions::of(&response));
     }

@@ -175,7 +175,16 @@ impl State {
     /// Brokers do not see the address on those, so they would miss a new ACL for it.
     pub(crate) fn must_delegate(&self, principal: &Principal, address: IpAddr) -> bool {
         self.has_used_sasl.load(Ordering::Relaxed)
-            && self.options.node().is_some_and(|node| node.restricts_host(principal, address))
+            && self.options.node().is_some_and(|node| node.host_restriction(principal, address).is_some())
+    }
+
+    /// The same for a long read, which must call this before it passes on what it has fetched.
+    pub(crate) fn check_host(&self, cluster: &Cluster) -> Result<(), AdminError> {
+        let (Some((user, address)), Some(node)) = (&self.client, self.options.node()) else { return Ok(()) };
+        let principal = lock(user).principal().filter(|_| cluster.options().connect.on_behalf_of().is_none());
+        let Some(reason) = principal.and_then(|it| node.host_restriction(&it, *address)) else { return Ok(()) };
+        let message = format!("the permissions have changed: {reason}; try again");
+        Err(Refusal { code: ErrorCode::BROKER_NOT_AVAILABLE, message }.into())
     }
 
     pub(crate) fn has_user(&self) -> bool {
@@ -286,12 +295,16 @@ impl State {
                     *lock(&self.node_rejected) = Some(Instant::now());
                 }
                 let needs_sasl = prefers_sasl || is_rejected || delegated.is_err() || !node.can_delegate();
-                match user.sasl.as_ref().filter(|_| needs_sasl && !node.restricts_host(&user.principal, address)) {
-                    Some(login) => {
+                let login = user.sasl.as_ref().filter(|_| needs_sasl);
+                match (login, login.and_then(|_| node.host_restriction(&user.principal, address))) {
+                    (Some(login), None) => {
                         self.has_used_sasl.store(true, Ordering::Relaxed);
                         node.connect_with_sasl(login)
                     }
-                    None => delegated,
+                    (_, restriction) => delegated.map(|mut options| {
+                        options.connect.host_restriction = restriction;
+                        options
+                    }),
                 }
             }
             (Some((User::OfCluster { credentials, .. }, _)), Some(Authority::Cluster(cluster)), _) => {
@@ -356,6 +369,7 @@ impl State {
             None => (self.connect().await?, Instant::now()),
         };
         let found = read(&cluster).await?;
+        self.check_host(&cluster)?;
         let mut spare = lock(&self.spare);
         spare.truncate(SPARE_MAX - 1);
         spare.push((cluster, since));

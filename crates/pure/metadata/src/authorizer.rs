@@ -286,9 +286,9 @@ impl AclsImage {
         allowed.map(|acl| Verdict { is_allowed: true, rule: Rule::Acl(acl) })
     }
 
-    /// Whether the principal could gain a permission by connecting from another host than that of `asker`.
+    /// An ACL because of which the principal could gain a permission by connecting from another host than `asker`.
     #[must_use]
-    pub fn restricts_host(&self, asker: Asker<'_>) -> bool {
+    pub fn host_restriction(&self, asker: Asker<'_>) -> Option<&Arc<Acl>> {
         fn grant(acl: &Acl) -> (i8, i8, &[u8], i8) {
             (acl.resource_type, acl.pattern_type, acl.resource_name.as_bytes(), acl.operation)
         }
@@ -296,7 +296,7 @@ impl AclsImage {
         let granted_here = all().filter(|acl| is_allow(acl) && self.is_from(acl, asker.host)).map(|acl| grant(acl));
         let granted_here = granted_here.collect::<protocol::sorted::SortedSet<_>>();
         let is_host_denial = |acl: &Acl| acl.host != *ANY && self.is_from(acl, asker.host);
-        all().any(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { is_host_denial(acl) })
+        all().find(|acl| if is_allow(acl) { !granted_here.contains(&grant(acl)) } else { is_host_denial(acl) })
     }
 
     /// Whether `asker` may write to some topic. Idempotent producers need no other right.

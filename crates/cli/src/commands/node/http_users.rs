@@ -8,7 +8,7 @@ use std::{
 
 use client::ClusterOptions;
 use metadata::{
-    authorizer::{self, Asker, Operation, Resource},
+    authorizer::{self, Acl, Asker, Operation, Permission, Resource, ResourceKind},
     config::server::WEB,
 };
 use registry::{Caller, Right, SUBJECT_ACL_PREFIX};
@@ -38,6 +38,16 @@ fn operation(right: Right) -> Operation {
         Right::Write => Operation::Write,
         Right::AlterConfigs => Operation::AlterConfigs,
     }
+}
+
+/// It omits the resource's name, which the user may not be allowed to know.
+fn describe(acl: &Acl) -> String {
+    let operation = Operation::from_code(acl.operation).map_or("UNKNOWN", Operation::name);
+    let kind = ResourceKind::from_code(acl.resource_type).map_or("UNKNOWN", ResourceKind::name);
+    let (verb, only) =
+        if acl.permission_type == Permission::Allow.code() { ("allows", " only") } else { ("denies", "") };
+    let text = format!("a {kind} ACL {verb} {operation} for {}{only} from the host {}", acl.principal, acl.host);
+    client::escape::controls(&text).into_owned()
 }
 
 impl HttpUsers {
@@ -124,11 +134,13 @@ impl web::Node for HttpUsers {
         self.connector.to_listener(listener, Some(Arc::clone(credentials)))
     }
 
-    fn restricts_host(&self, principal: &Principal, from: IpAddr) -> bool {
-        let asker = Asker { principal: &principal.to_string(), host: &authorizer::host(from) };
-        self.connector
-            .node()
-            .map_or(true, |node| node.clients.authorizer.is_some() && node.image().acls.restricts_host(asker))
+    fn host_restriction(&self, principal: &Principal, from: IpAddr) -> Option<String> {
+        let node = match self.connector.node() {
+            Ok(node) => node,
+            Err(reason) => return Some(reason),
+        };
+        let (image, asker) = (node.image(), Asker { principal: &principal.to_string(), host: &authorizer::host(from) });
+        node.clients.authorizer.as_ref().and_then(|_| image.acls.host_restriction(asker)).map(|acl| describe(acl))
     }
 
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller {

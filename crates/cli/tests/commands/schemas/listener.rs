@@ -1,6 +1,6 @@
 //! Access to the registry: logins, rights and host names.
 
-use std::fs;
+use std::{fs, io::BufRead as _};
 
 use super::*;
 
@@ -79,13 +79,39 @@ fn a_node_with_logins_serves_only_its_users() {
     assert!(!log.contains("sesame") && !log.contains("wrong-password"), "{log}");
 }
 
+/// A node that must connect with its users' credentials, as it does beside Apache Kafka brokers.
+fn unable_to_delegate() -> (Site, Web) {
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ghost\" password=\"x\";";
+    secured(&format!(
+        "inter.broker.listener.name=USERS\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-256\n\
+         listener.name.users.scram-sha-256.sasl.jaas.config={module}\nmilena.web.proxies=127.0.0.1"
+    ))
+}
+
+#[test]
+fn a_live_tail_with_the_users_credentials_ends_at_a_new_host_denial() {
+    let (site, web) = unable_to_delegate();
+    site.create("orders", "-p 1");
+    site.ok("acl add User:bob read topic orders");
+    let bob = login("bob", "b:b");
+    site.until(|| (web.send("GET /topics/orders/records", &bob, &Value::Null).0 == 200).then_some(()));
+    // The client must have another address than the node.
+    let request = "GET /console/records?topics=orders&follow=1 HTTP/1.0\r\nX-Forwarded-For: 127.0.0.2\r\n";
+    let mut stream = TcpStream::connect(("127.0.0.1", web.0)).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(90))).unwrap();
+    write!(stream, "{request}{bob}\r\n").unwrap();
+    let mut lines = io::BufReader::new(stream).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("New records appear here")));
+    site.ok("acl add User:bob read topic orders --deny --from 127.0.0.2");
+    site.until(|| site.ok("acl list").contains("127.0.0.2").then_some(()));
+    site.produce("orders", "classified\n");
+    let line = lines.find(|line| line.contains("classified") || line.contains("stopped")).unwrap();
+    assert!(line.contains("a TOPIC ACL denies READ for User:bob from the host 127.0.0.2"), "{line}");
+}
+
 #[test]
 fn a_single_node_that_cannot_authenticate_to_itself_still_serves_its_users() {
-    let module = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ghost\" password=\"x\";";
-    let (site, web) = secured(&format!(
-        "inter.broker.listener.name=USERS\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-256\n\
-         listener.name.users.scram-sha-256.sasl.jaas.config={module}"
-    ));
+    let (site, web) = unable_to_delegate();
     site.until(|| (web.send("GET /console/topics", &login("bob", "b:b"), &Value::Null).0 == 200).then_some(()));
     assert!(site.log(1).contains("cannot authenticate to its inter-broker listener"), "{}", site.log(1));
 }

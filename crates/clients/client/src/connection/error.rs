@@ -82,10 +82,12 @@ pub enum ConnectError {
         code: ErrorCode,
     },
     /// The broker cannot apply an HTTP client's ACLs to a node's connection.
-    #[error("{address} runs Apache Kafka or Milena 0.1, which serve HTTP users only with a SASL password or token")]
+    #[error(fmt = fmt_delegation_unsupported)]
     DelegationUnsupported {
         /// `host:port`.
         address: String,
+        /// The ACL that rules out the client's own credentials.
+        host_restriction: Option<String>,
     },
     /// An advertised address leads to another cluster.
     #[error("{address} belongs to cluster {found}, not to cluster {expected}; check advertised.listeners")]
@@ -160,11 +162,19 @@ impl ConnectError {
             | Self::NotKafka { address, .. }
             | Self::Tls { address, .. }
             | Self::Login { address, .. }
-            | Self::DelegationUnsupported { address }
+            | Self::DelegationUnsupported { address, .. }
             | Self::WrongCluster { address, .. }
             | Self::Unverified { address, .. }
             | Self::Refusal { address, .. } => address,
         }
+    }
+}
+
+fn fmt_delegation_unsupported(address: &str, restriction: &Option<String>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "{address} runs Apache Kafka or Milena 0.1, which ")?;
+    match restriction {
+        Some(restriction) => write!(f, "cannot apply host ACLs to HTTP users, and {restriction}"),
+        None => f.write_str("serve HTTP users only with a SASL password or token"),
     }
 }
 

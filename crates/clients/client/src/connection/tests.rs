@@ -194,3 +194,16 @@ async fn a_silent_peer_is_given_up() {
     let error = Connection::connect(&address.to_string(), &options).await.unwrap_err();
     assert!(matches!(error, ConnectError::TimedOut { .. }), "{error}");
 }
+
+#[tokio::test]
+async fn a_broker_that_cannot_act_for_an_http_client_is_rejected_with_the_reason() {
+    let address = peer(|_, version, id| Some(versions_answer(version, id, ErrorCode::NONE, &[]))).await;
+    let on_behalf_of = Some((Principal::user("ann"), address.ip()));
+    let node = Some(NodeIdentity { node_id: 1, key: security::node_key::NodeKey([1; 16]), on_behalf_of });
+    for (restriction, end) in [(None, "a SASL password or token"), (Some("an ACL applies"), "and an ACL applies")] {
+        let host_restriction = restriction.map(str::to_owned);
+        let options = ConnectOptions { node: node.clone(), host_restriction, ..ConnectOptions::default() };
+        let error = Connection::connect(&address.to_string(), &options).await.unwrap_err();
+        assert!(error.to_string().ends_with(end), "{error}");
+    }
+}

@@ -67,8 +67,8 @@ pub trait Node: Send + Sync {
     /// Why the node cannot connect now.
     fn connect_with_sasl(&self, login: &SaslLogin) -> Result<ClusterOptions, String>;
 
-    /// Whether the principal could have more permissions at the node's address than at this one.
-    fn restricts_host(&self, principal: &Principal, from: IpAddr) -> bool;
+    /// Why the principal could have more permissions at the node's address than at this one, as a clause.
+    fn host_restriction(&self, principal: &Principal, from: IpAddr) -> Option<String>;
 
     /// What the principal may change in the schema registry from this address.
     fn caller(&self, principal: &Principal, from: IpAddr) -> Caller;

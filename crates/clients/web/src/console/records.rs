@@ -285,7 +285,7 @@ async fn fill(
     }
     if !request.trimmed("follow").is_empty() {
         say(gaps::of(&Gaps::of(query), request)).await;
-        return follow(cluster, query, page).await;
+        return follow(state, cluster, query, page).await;
     }
     if !plan.is_search {
         let alive = async {
@@ -302,6 +302,9 @@ async fn fill(
     let answering = async {
         let mut count = 0;
         while let Some(event) = received.recv().await {
+            if state.check_host(cluster).is_err() {
+                break;
+            }
             let text = match event {
                 Event::Found(records) if records.is_empty() => continue,
                 Event::Found(records) => {
@@ -329,6 +332,7 @@ async fn fill(
         outcome
     };
     let (outcome, ()) = tokio::join!(searching, answering);
+    state.check_host(cluster)?;
     let mut end = html!("{}{}", gaps::of(&outcome.gaps, request), conclusion(&plan, request, &outcome));
     if plan.is_by_hash {
         end.push(html!(
@@ -374,7 +378,12 @@ fn conclusion(plan: &Plan, request: &Request, outcome: &Outcome) -> Html {
 }
 
 /// Sends new records until the page is closed.
-async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<Bytes>) -> Result<Html, AdminError> {
+async fn follow(
+    state: &State,
+    cluster: &client::Cluster,
+    query: &Query,
+    page: &mpsc::Sender<Bytes>,
+) -> Result<Html, AdminError> {
     let options = ConsumerOptions {
         isolation: query.isolation,
         max_bytes: search::FETCH_BYTES,
@@ -405,6 +414,7 @@ async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<By
             }
             Err(error) => return Ok(failed(&error)),
         };
+        state.check_host(cluster)?;
         let mut found = Vec::new();
         if let Err(error) = selector.select(records, Counts::default(), &mut found).await {
             return Ok(failed(&error));

@@ -121,8 +121,11 @@ fn a_range_applies_to_exactly_its_addresses_and_grants_nothing_before_4_4_iv1() 
                 let asker = Asker { principal: "User:a", host: &host(address.parse().unwrap()) };
                 let allows =
                     |acls: &AclsImage| acls.decide(asker, Operation::Write, Resource::topic("t"), true).is_allowed;
-                let denials =
-                    [!allows(&denying), !denying.may_write_anywhere(asker, false), denying.restricts_host(asker)];
+                let denials = [
+                    !allows(&denying),
+                    !denying.may_write_anywhere(asker, false),
+                    denying.host_restriction(asker).is_some(),
+                ];
                 assert_eq!(denials, [is_denied; 3], "{address} and {range}");
                 let grants = [allows(&upgraded.acls), upgraded.acls.may_write_anywhere(asker, false)];
                 assert_eq!(grants, [is_denied; 2], "{address} and {range}");
