@@ -83,6 +83,12 @@ pub(super) fn full_disks(cx: &mut Context) -> Result<()> {
     run_binaries(cx, &["--ignored", "::with_mounts_"])
 }
 
+/// This test is marked as ignored, because it needs Apache Kafka.
+pub(super) fn jwt_validation(cx: &mut Context) -> Result<()> {
+    ensure!(succeeds("javac", &["--version"]), Skip::Missing("JDK 25".to_owned()));
+    run_binaries(cx, &["--ignored"])
+}
+
 pub(super) fn lake(cx: &mut Context) -> Result<()> {
     run_commands(cx, [cargo_test(LAKE)])
 }

@@ -118,6 +118,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("broker", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("seeds", Background, rust::seeds).needs(&[TESTS]).groups(&[RUST, "simulator"]),
     check("simulator", Background, rust::simulator).needs(&[TESTS]).groups(&[RUST]),
+    check("jwt-validation", Background, rust::jwt_validation).needs(&[TESTS]).uses(&[KAFKA]),
     check("storage", Background, rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("certificate-chains", Background, rust::certificate_chains).needs(&[TESTS]),
     check("deterministic", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),

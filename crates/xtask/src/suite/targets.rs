@@ -30,6 +30,7 @@ impl TestTarget {
         let integration_test = self.target.is_integration_test().then_some(self.target.name.as_str());
         match (self.package.name.trim_start_matches("milena-"), integration_test) {
             ("milena", Some(_)) => &["commands", "full-disks"],
+            ("identity", Some("tokens")) => &["unit", "jwt-validation"],
             ("server", Some(_)) => &["server", "portable"],
             ("server", None) => &["unit", "portable"],
             ("storage", Some(_)) => &["storage"],
