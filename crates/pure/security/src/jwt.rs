@@ -33,9 +33,9 @@ pub struct Payload(String);
 
 impl Payload {
     /// # Errors
-    /// They are no object of JSON.
+    /// They are not a JSON object with unique names.
     pub fn claims(&self) -> Result<Claims, String> {
-        object(&self.0).ok_or_else(|| NO_JWT.to_owned())
+        Ok(object(&self.0)?)
     }
 }
 
@@ -81,12 +81,42 @@ pub fn shown(value: &Value) -> String {
     }
 }
 
-fn object(part: &str) -> Option<Claims> {
+fn object(part: &str) -> Result<Claims, &'static str> {
     /// An item can take 300 bytes of memory. The largest tokens list a few thousand groups.
     const ITEMS_MAX: usize = 20_000;
     let is_item = |byte: &&u8| b",[{".contains(byte);
-    let json = decode(part).filter(|json| json.iter().filter(is_item).count() <= ITEMS_MAX)?;
-    serde_json::from_slice(&json).ok()
+    let json = decode(part).filter(|json| json.iter().filter(is_item).count() <= ITEMS_MAX).ok_or(NO_JWT)?;
+    let object: Claims = serde_json::from_slice(&json).map_err(|_| NO_JWT)?;
+    // serde_json keeps the last of two `sub` claims, but the provider may have checked only the first.
+    match members_kept(&object) == members_written(&json) {
+        true => Ok(object),
+        false => Err("the token contains a claim or header more than once"),
+    }
+}
+
+fn members_kept(object: &Claims) -> usize {
+    fn within(value: &Value) -> usize {
+        match value {
+            Value::Object(object) => members_kept(object),
+            Value::Array(items) => items.iter().map(within).sum(),
+            _ => 0,
+        }
+    }
+    object.len() + object.values().map(within).sum::<usize>()
+}
+
+/// In valid JSON, each member has one colon outside of strings.
+fn members_written(json: &[u8]) -> usize {
+    let (mut bytes, mut is_in_string, mut count) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b':' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 impl Jwt {
@@ -95,20 +125,20 @@ impl Jwt {
     pub fn parse(token: &str) -> Result<Self, String> {
         let parts = token.rsplit_once('.').and_then(|(text, signature)| {
             let (header, payload) = text.split_once('.').filter(|(_, payload)| !payload.contains('.'))?;
-            Some((text, object(header)?, Payload(payload.to_owned()), decode(signature)?))
+            Some((text, header, Payload(payload.to_owned()), decode(signature)?))
         });
         let (text, header, payload, signature) = parts.ok_or(NO_JWT)?;
+        let header = object(header)?;
+        let key_id = match header.get("kid") {
+            None | Some(Value::Null) => None,
+            Some(id) => Some(id.as_str().ok_or("the token's key ID is not a string")?.to_owned()),
+        };
         if header.contains_key("crit") {
             return Err("the token has critical headers, which Milena does not support".to_owned());
         }
         let signed = match header.get("alg").and_then(Value::as_str).ok_or("the token does not specify an algorithm")? {
             "none" if signature.is_empty() => None,
-            algorithm => Some(Signed {
-                algorithm: algorithm.to_owned(),
-                key_id: header.get("kid").and_then(Value::as_str).map(str::to_owned),
-                text: text.to_owned(),
-                signature,
-            }),
+            algorithm => Some(Signed { algorithm: algorithm.to_owned(), key_id, text: text.to_owned(), signature }),
         };
         Ok(Self { payload, signed })
     }
@@ -119,9 +149,12 @@ impl Jwt {
 /// # Errors
 /// The claim is there, but no time.
 pub fn time(claims: &Claims, name: &str) -> Result<Option<i64>, String> {
-    let read = |value: &Value| value.as_f64().filter(|seconds| *seconds >= 0.0).map(|seconds| (seconds * 1e3) as i64);
+    // As in Kafka, null counts as absent, and only `nbf` may be before 1970.
+    let is_valid = |seconds: &f64| *seconds >= 0.0 || name == "nbf";
+    let read = |value: &Value| value.as_f64().filter(is_valid).map(|seconds| (seconds * 1e3) as i64);
     claims
         .get(name)
+        .filter(|value| !value.is_null())
         .map(|value| read(value).ok_or_else(|| format!("the {name} claim is not a valid timestamp")))
         .transpose()
 }
@@ -244,6 +277,9 @@ impl Rules {
         }
         if let Some(begin) = time("nbf")?.filter(|begin| *begin > now.saturating_add(self.skew_ms)) {
             return Err(format!("is not valid for another {} s; check for clock skew", (begin - now) / 1000));
+        }
+        if time("nbf")?.is_some_and(|begin| begin > expiry) {
+            return Err("expires before it becomes valid".to_owned());
         }
         match time("iat")? {
             None if self.needs_issue_time => Err("has no iat claim".to_owned()),
