@@ -30,6 +30,4 @@ pub use hidden::{acls_hide_topics, check_transactions, may_hide_groups, may_hide
 pub use json::{List, ToJson};
 pub use jvm_options::{JvmOptions, Uses};
 pub use plan::{Change, Fingerprint, Plan, Progress, TopicIds, Unattended, Value, cancellable, stale};
-
-/// The prefix of the groups in which `milena table sync` publishes its offsets.
-pub const TABLE_GROUPS: &str = "milena-table-";
+pub use protocol::TABLE_GROUPS;

@@ -19,3 +19,6 @@ pub mod records;
 pub use bug_switches::{self as bugs, mark};
 pub use collections::{sorted, visits};
 pub use wire::*;
+
+/// The prefix of the groups in which `milena table sync` publishes its offsets.
+pub const TABLE_GROUPS: &str = "milena-table-";

@@ -9,7 +9,8 @@
 //! | none | always |
 //! | an earlier copy | if it is out of range; deleted with the source's |
 //! | committed by a client here | if the source's offset has since advanced beyond it, or has gone back below it |
-//! | the same, but before the topic joined the mirror | always |
+//! | the same, but by the writer of an Iceberg table | never, because it describes this cluster's table |
+//! | committed here before the topic joined the mirror | always |
 //!
 //! The log records which offsets are copies, so they follow the source across a failover. The source's previous offset
 //! is soft state: without it, a client's commit stays until the source's offset changes again.
@@ -17,7 +18,7 @@
 use std::sync::Arc;
 
 use protocol::{
-    bugs,
+    TABLE_GROUPS, bugs,
     sorted::SortedMap,
     types::{LeaderEpoch, Now, Offset, Str, Timestamp, Uuid},
 };
@@ -172,6 +173,7 @@ impl GroupCoordinator {
             Some(stored) if stored.is_mirrored => source
                 .after(Some(stored.offset))
                 .filter(|copy| *copy != stored.offset || *copy == source.safe && stored.metadata != source.metadata),
+            Some(stored) if !is_outdated(stored) && group.starts_with(TABLE_GROUPS) => return Ok(()),
             Some(stored) if !is_outdated(stored) => changed_from.and_then(|previous| {
                 let went_back = offset < previous.offset && offset < stored.offset;
                 source.after(Some(stored.offset)).filter(|copy| went_back || *copy > stored.offset)

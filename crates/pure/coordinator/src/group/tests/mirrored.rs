@@ -162,6 +162,18 @@ fn only_a_copy_is_deleted_with_the_sources_offset() {
 }
 
 #[test]
+fn the_report_of_a_table_here_is_not_replaced_by_that_of_the_sources_table() {
+    let (mut bench, group) = (Bench::new(), "milena-table-kafka.t1");
+    let stored_after = |bench: &mut Bench, offset| {
+        assert_eq!(skipped(bench, MirroredOffset { group: group.into(), ..source(offset, 99) }), None);
+        bench.core().state.offsets.get(group, "t1", 0).unwrap().offset.0
+    };
+    assert_eq!(stored_after(&mut bench, 18), 18);
+    assert_eq!(bench.commit(Commit { group, offset: 2, ..Commit::default() }), OK);
+    assert_eq!([18, 30, 1].map(|offset| stored_after(&mut bench, offset)), [2, 2, 2]);
+}
+
+#[test]
 fn a_reset_here_survives_a_failover_and_is_listed() {
     let mut bench = Bench::new();
     copy(&mut bench, 18, 99);
