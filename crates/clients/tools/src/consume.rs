@@ -1,6 +1,6 @@
 //! What `milena consume` does: which topics it reads, from where to where, and how it prints their records.
 
-use std::{error::Error, fmt, time::Duration};
+use std::time::Duration;
 
 use client::{
     Consumer,
@@ -37,54 +37,31 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 const NAMED_MAX: usize = 10;
 
 /// Why not all records were read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    Usage(Usage),
+    #[error("{0}")]
+    Usage(#[source] Usage),
+    #[error("{0}")]
     NoMatch(NoMatch),
-    Consume(ConsumeError),
-    Schema(tools_common::schemas::SchemaError),
+    #[error("{0}")]
+    Consume(#[from] ConsumeError),
+    #[error("{0}")]
+    Schema(#[source] tools_common::schemas::SchemaError),
     /// These partitions cannot be read. All others were.
+    #[error("the output is missing records from {}", first_named(.partitions))]
     Unavailable {
         partitions: Vec<TopicPartition>,
         /// The error of the first.
-        cause: Box<ConsumeError>,
+        #[source]
+        cause: ConsumeError,
     },
 }
 
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Usage(error) => error.fmt(f),
-            Self::NoMatch(error) => error.fmt(f),
-            Self::Consume(error) => error.fmt(f),
-            Self::Schema(error) => error.fmt(f),
-            Self::Unavailable { partitions, .. } => {
-                let named: Vec<String> = partitions.iter().take(NAMED_MAX).map(ToString::to_string).collect();
-                write!(f, "the output is missing records from {}", named.join(", "))?;
-                match partitions.len() - named.len() {
-                    0 => Ok(()),
-                    more => write!(f, " and {}", human::counted(more as i64, "other partition")),
-                }
-            }
-        }
-    }
-}
-
-impl Error for ReadError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        match self {
-            Self::Usage(error) => Some(error),
-            Self::NoMatch(_) => None,
-            Self::Consume(error) => Some(error),
-            Self::Schema(error) => Some(error),
-            Self::Unavailable { cause, .. } => Some(&**cause),
-        }
-    }
-}
-
-impl From<ConsumeError> for ReadError {
-    fn from(error: ConsumeError) -> Self {
-        Self::Consume(error)
+fn first_named(partitions: &[TopicPartition]) -> String {
+    let named = partitions.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    match partitions.len().saturating_sub(NAMED_MAX) {
+        0 => named,
+        more => format!("{named} and {}", human::counted(more as i64, "other partition")),
     }
 }
 
@@ -117,7 +94,7 @@ pub fn has_reached(consumer: &Consumer, ends: &PartitionOffsets, follows: bool) 
             _ => return Ok(false),
         }
     }
-    cause.map_or(Ok(true), |cause| Err(ReadError::Unavailable { partitions, cause: cause.clone().into() }))
+    cause.map_or(Ok(true), |cause| Err(ReadError::Unavailable { partitions, cause: cause.clone() }))
 }
 
 /// The warning that a log has lost records which `reader` had read.

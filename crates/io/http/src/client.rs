@@ -71,7 +71,7 @@ pub enum ProxyError {
 }
 
 /// Why there is no reply.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SendError {
     /// A header or the address has a character that HTTP does not allow there.
     Request(hyper::http::Error),
@@ -95,8 +95,6 @@ impl fmt::Display for SendError {
         }
     }
 }
-
-impl Error for SendError {}
 
 /// The value of `Authorization` for `user:password`.
 #[must_use]

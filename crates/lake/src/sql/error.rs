@@ -19,7 +19,7 @@ const LISTED_MAX: usize = 30;
 /// How the engine reports a missing field of a struct.
 const NO_STRUCT_FIELD: &str = "not found in struct";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum SqlError {
     Syntax(String),
     /// The name of a topic lacks its quotes. Here it has them.
@@ -45,7 +45,7 @@ pub(crate) enum SqlError {
     Denied {
         topic: String,
     },
-    Read(ConsumeError),
+    Read(#[source] ConsumeError),
     Registry(String),
     /// The Iceberg table of a topic cannot be read.
     Table(String),
@@ -164,12 +164,6 @@ impl fmt::Display for SqlError {
             Self::Spill(why) => write!(f, "cannot write a temporary file: {why}"),
             Self::Internal(why) => write!(f, "internal error in the query engine: {why}"),
         }
-    }
-}
-
-impl Error for SqlError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        if let Self::Read(error) = self { Some(error) } else { None }
     }
 }
 

@@ -1,31 +1,43 @@
 //! Why a table cannot be read or changed.
 
-use std::{error::Error, fmt, io};
+use std::{error::Error, io};
 
 use client::escape::operands;
 use datafusion::{arrow::error::ArrowError, parquet::errors::ParquetError};
 
 use crate::sql::SqlError;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum TableError {
     /// A store or a temporary file. The text names the file.
+    #[error("{0}")]
     Store(io::Error),
     /// A REST catalog refuses, or does not answer.
+    #[error("{0}")]
     Catalog(String),
     /// The table, a file of it, or an option is not as Milena needs it.
+    #[error("{0}")]
     Invalid(String),
     /// The log or the registry.
-    Read(SqlError),
+    #[error(transparent)]
+    Read(#[from] SqlError),
     /// The table has the records of an earlier topic with this name.
+    #[error("table '{table}' contains records from an earlier topic '{topic}' or from another cluster")]
     Recreated { table: String, topic: String },
     /// It was there a moment ago.
+    #[error("the table was deleted or renamed during the write")]
     Gone,
     /// The next record is a truncate event, and the topic has several partitions.
+    #[error(
+        "cannot apply the truncate event at offset {offset} of partition {partition}: the topic has several \
+         partitions, so it is unknown which of their records came before it"
+    )]
     Truncate { table: String, partition: i32, offset: i64 },
     /// A rewrite has asked writers to wait.
+    #[error("the table is paused while `milena table rewrite` runs")]
     Paused,
     /// Snapshots must expire before the next append.
+    #[error("{0}")]
     MetadataFull(String),
 }
 
@@ -51,41 +63,9 @@ impl TableError {
     }
 }
 
-impl fmt::Display for TableError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Store(error) => error.fmt(f),
-            Self::Catalog(why) | Self::Invalid(why) | Self::MetadataFull(why) => f.write_str(why),
-            Self::Read(error) => error.fmt(f),
-            Self::Recreated { table, topic } => {
-                write!(f, "table '{table}' contains records from an earlier topic '{topic}' or from another cluster")
-            }
-            Self::Truncate { partition, offset, .. } => write!(
-                f,
-                "cannot apply the truncate event at offset {offset} of partition {partition}: the topic has several \
-                 partitions, so it is unknown which of their records came before it"
-            ),
-            Self::Gone => f.write_str("the table was deleted or renamed during the write"),
-            Self::Paused => f.write_str("the table is paused while `milena table rewrite` runs"),
-        }
-    }
-}
-
-impl Error for TableError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        if let Self::Read(error) = self { error.source() } else { None }
-    }
-}
-
 impl From<io::Error> for TableError {
     fn from(error: io::Error) -> Self {
         Self::Store(error)
-    }
-}
-
-impl From<SqlError> for TableError {
-    fn from(error: SqlError) -> Self {
-        Self::Read(error)
     }
 }
 

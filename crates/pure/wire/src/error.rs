@@ -8,7 +8,7 @@
 use std::fmt;
 
 /// An error code of Kafka's protocol; [`ErrorCode::NONE`] is success.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, thiserror::Error)]
 pub struct ErrorCode(pub i16);
 
 /// Declares the constants and the tables. `retry` marks the codes that Kafka's clients retry by themselves.
@@ -225,8 +225,6 @@ impl fmt::Debug for ErrorCode {
         write!(f, "{} {}", self.0, self.name().unwrap_or("(unknown)"))
     }
 }
-
-impl std::error::Error for ErrorCode {}
 
 impl From<i16> for ErrorCode {
     fn from(code: i16) -> Self {

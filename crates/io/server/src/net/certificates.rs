@@ -46,7 +46,7 @@ use super::{
 use crate::runtime::Clock;
 
 /// Why a listener cannot use TLS.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub struct CertificateError {
     /// The listener's name.
     pub listener: String,
@@ -132,8 +132,6 @@ impl fmt::Display for CertificateError {
         }
     }
 }
-
-impl std::error::Error for CertificateError {}
 
 impl Reason {
     /// The same without paths and other values. With a reference in their place, a client could read a secret here.

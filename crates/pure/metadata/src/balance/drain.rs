@@ -19,7 +19,7 @@ use protocol::{
 use super::{Change, Cluster, Partition, Plan, Role, replicas::Placed};
 
 /// Why brokers cannot be emptied.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Partitions have more replicas than there would be brokers.
     TooFewBrokers {
@@ -90,8 +90,6 @@ impl fmt::Display for Refusal {
         }
     }
 }
-
-impl std::error::Error for Refusal {}
 
 impl Cluster {
     fn is_drained(&self, id: BrokerId) -> bool {

@@ -53,7 +53,7 @@ pub(super) fn initial(version: MetadataVersion) -> [(&'static str, i16); 5] {
 }
 
 /// A feature level that this version does not support.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct UnsupportedLevel {
     /// The feature.
     pub feature: String,
@@ -83,8 +83,6 @@ impl fmt::Display for UnsupportedLevel {
         Ok(())
     }
 }
-
-impl std::error::Error for UnsupportedLevel {}
 
 /// Checks the feature levels of a cluster. A cluster without levels is valid.
 ///

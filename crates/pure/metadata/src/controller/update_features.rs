@@ -74,7 +74,7 @@ pub enum Reason {
 }
 
 /// A level that was not set.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct UpdateFeaturesError {
     /// The feature.
     pub feature: String,
@@ -136,8 +136,6 @@ impl fmt::Display for UpdateFeaturesError {
         }
     }
 }
-
-impl std::error::Error for UpdateFeaturesError {}
 
 /// A level that a request sets.
 struct Update {

@@ -9,7 +9,7 @@ use crate::config::value::InvalidValue;
 
 /// A problem with a `server.properties`. Its message is one sentence, which begins with the line number, if there is
 /// one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ServerConfigError {
     /// The name is misspelt and unsafe to ignore, or begins with `milena.` but does not exist.
     Unknown {
@@ -182,5 +182,3 @@ impl fmt::Display for ServerConfigError {
         self.write_message(f)
     }
 }
-
-impl std::error::Error for ServerConfigError {}
