@@ -9,6 +9,8 @@ use std::{
     io::{self, BufRead, BufReader, Cursor, Read},
 };
 
+use protocol::text::Utf16;
+
 mod doubts;
 
 pub(crate) use doubts::RECORDS_AS_JSON;
@@ -123,10 +125,9 @@ impl Lines {
             self.input.by_ref().take(2).read_to_end(&mut mark)?;
         }
         let rest = std::mem::replace(&mut self.input, BufReader::with_capacity(0, Box::new(io::empty())));
-        let source: Source = match mark[..] {
-            [0xef, 0xbb, 0xbf] => Box::new(rest),
-            [0xfe, 0xff] => Box::new(Utf16::new(rest, u16::from_be_bytes)),
-            [0xff, 0xfe] => Box::new(Utf16::new(rest, u16::from_le_bytes)),
+        let source: Source = match Utf16::declared(&mark) {
+            Some(order) if mark.len() == 2 => Box::new(Utf16Reader::new(rest, order)),
+            None if mark == "\u{feff}".as_bytes() => Box::new(rest),
             _ => Box::new(Cursor::new(mark).chain(rest)),
         };
         self.input = BufReader::with_capacity(BUFFER_SIZE, source);
@@ -139,21 +140,21 @@ fn too_long() -> io::Error {
 }
 
 /// Converts UTF-16 to UTF-8.
-struct Utf16<R> {
+struct Utf16Reader<R> {
     input: R,
-    unit: fn([u8; 2]) -> u16,
+    order: Utf16,
     /// Bytes that are not complete yet: half a unit, or half of a surrogate pair.
     rest: Vec<u8>,
     text: VecDeque<u8>,
 }
 
-impl<R: Read> Utf16<R> {
-    fn new(input: R, unit: fn([u8; 2]) -> u16) -> Self {
-        Self { input, unit, rest: Vec::new(), text: VecDeque::new() }
+impl<R: Read> Utf16Reader<R> {
+    fn new(input: R, order: Utf16) -> Self {
+        Self { input, order, rest: Vec::new(), text: VecDeque::new() }
     }
 }
 
-impl<R: Read> Read for Utf16<R> {
+impl<R: Read> Read for Utf16Reader<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
         let broken = || {
@@ -166,7 +167,7 @@ impl<R: Read> Read for Utf16<R> {
                 return if self.rest.is_empty() { Ok(0) } else { Err(broken()) };
             }
             self.rest.extend_from_slice(&bytes[..len]);
-            let mut units: Vec<u16> = self.rest.as_chunks().0.iter().copied().map(self.unit).collect();
+            let mut units = self.order.units(&self.rest);
             units.pop_if(|last| HIGH_SURROGATES.contains(last));
             self.rest.drain(..2 * units.len());
             self.text.extend(String::from_utf16(&units).map_err(|_| broken())?.into_bytes());

@@ -75,15 +75,11 @@ fn read_input() -> Result<String> {
     // In UTF-16, the longest statements take twice their size.
     let input = io::stdin().take(2 * statement::BYTES_MAX as u64 + 4).read_to_end(&mut bytes);
     input.context("cannot read standard input")?;
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>()).ok()
-    };
-    let text = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Its size is the better reason, and it may be cut within a character.
-        long if long.len() > statement::BYTES_MAX => Some(String::from_utf8_lossy(long).into_owned()),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
+    // Its size is the better reason, and it may be cut within a character.
+    let is_too_long = bytes.len() > statement::BYTES_MAX && protocol::text::Utf16::declared(&bytes).is_none();
+    let text = match is_too_long {
+        true => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        false => protocol::text::decode(&bytes),
     };
     text.context("standard input is neither UTF-8 nor UTF-16")
 }

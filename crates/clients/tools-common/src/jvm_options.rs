@@ -9,7 +9,7 @@
 
 use std::{fmt, path::Path};
 
-use metadata::config::properties::{self, Properties};
+use metadata::config::properties::Properties;
 use security::{
     Secret,
     jaas::JaasFile,
@@ -166,7 +166,7 @@ impl JvmOptions {
             return Err(unusable(&ANOTHER_OPTION));
         }
         let text = small_file::read(Path::new(path)).map_err(|error| unusable(&error))?;
-        let file = JaasFile::parse(&properties::text(&text), &|name| self.get(name));
+        let file = JaasFile::parse(&protocol::text::decode_lossy(&text), &|name| self.get(name));
         file.map_err(|error| format!("{path}: {error}"))
     }
 

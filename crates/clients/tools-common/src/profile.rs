@@ -138,7 +138,7 @@ impl Profiles {
             return Ok(None);
         };
         let bytes = small_file::read(&path).map_err(ProfileError::Content)?;
-        match String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim() {
+        match protocol::text::decode_lossy(&bytes).trim() {
             "" | NONE => Ok(None),
             name if is_name(name) => Ok(Some(name.to_owned())),
             _ => Err(ProfileError::Content(format!(

@@ -29,14 +29,10 @@ type Problem = Box<dyn Error + Send + Sync>;
 fn read_text(path: &Path) -> Result<String, Problem> {
     let mut bytes = Vec::new();
     File::open(path)?.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    let text = match &bytes[..] {
-        _ if bytes.len() > BYTES_MAX => return Err("the file is larger than 1 MiB".into()),
-        [0xff, 0xfe, rest @ ..] => {
-            String::from_utf16(&rest.as_chunks().0.iter().copied().map(u16::from_le_bytes).collect::<Vec<_>>())?
-        }
-        _ => String::from_utf8(bytes)?,
-    };
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+    if bytes.len() > BYTES_MAX {
+        return Err("the file is larger than 1 MiB".into());
+    }
+    Ok(protocol::text::decode(&bytes).ok_or("the file is neither UTF-8 nor UTF-16")?.trim().to_owned())
 }
 
 /// Whatever writes such a file may be about to replace it, so no failure is final.

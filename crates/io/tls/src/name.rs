@@ -158,10 +158,7 @@ fn text(value: Value<'_>) -> Option<String> {
         // PrintableString, T61String, IA5String and GeneralString are read as Latin-1.
         0x13 | 0x14 | 0x16 | 0x1b => Some(value.content.iter().copied().map(char::from).collect()),
         // BMPString
-        0x1e => {
-            let units = value.content.as_chunks().0.iter().copied().map(u16::from_be_bytes);
-            Some(char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER)).collect())
-        }
+        0x1e => Some(protocol::text::Utf16::Big.decode_lossy(value.content)),
         _ => None,
     }
 }

@@ -25,13 +25,12 @@ pub(crate) struct Entry<'a> {
     pub(crate) der: Vec<u8>,
 }
 
-/// The text of a file. PEM has only ASCII, so in UTF-16, which Windows writes, every other byte is zero.
+/// The text of a file. PEM is ASCII, so UTF-16 only loses its other bytes. Unlike decoding, that also works for a
+/// bundle that was concatenated from files in several encodings.
 pub(crate) fn text(file: &[u8]) -> String {
-    match file {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b' '..=b'~', 0, ..] | [0, b' '..=b'~', ..] => {
-            file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect()
-        }
-        _ => String::from_utf8_lossy(file).into_owned(),
+    match protocol::text::Utf16::detected(file) {
+        Some(_) => file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect(),
+        None => String::from_utf8_lossy(file).into_owned(),
     }
 }
 

@@ -162,16 +162,11 @@ fn split(bytes: &[u8]) -> Result<Vec<Vec<u8>>, ListProblem> {
     if let Some(lists) = lists {
         return Ok(lists.iter().take(store::ENTRIES_MAX + 1).map(|list| list.whole.to_vec()).collect());
     }
-    let text = match bytes {
-        // This is what `>` of PowerShell writes.
-        [0xff, 0xfe, units @ ..] => {
-            let units = units.as_chunks().0.iter().copied().map(u16::from_le_bytes);
-            char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
-        }
-        // No text begins like this.
-        [tag::SEQUENCE, 0x80..=0xff, ..] => return Err(ListProblem::Damaged),
-        _ => String::from_utf8_lossy(bytes),
-    };
+    // No text begins like this.
+    if let [tag::SEQUENCE, 0x80..=0xff, ..] = bytes {
+        return Err(ListProblem::Damaged);
+    }
+    let text = protocol::text::decode_lossy(bytes);
     let entries = pem::entries(&text, LABEL).map_err(|_| ListProblem::Damaged)?;
     // A list whose first line is damaged, or one in DER after those in PEM, would count as a comment.
     if text.matches(&format!("-END {LABEL}")).count() != entries.len() || !entries.is_empty() && text.contains('\u{6}')

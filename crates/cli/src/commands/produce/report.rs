@@ -15,7 +15,6 @@ use tools_common::ToJson as _;
 use super::{Produce, WriteError};
 use crate::{
     context::{Context, Out},
-    input::Lines,
     instant, text,
 };
 
@@ -32,8 +31,7 @@ pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
         None => Ok(text.parse()?),
         Some(path) => {
             let bytes = tools_common::small_file::read(Path::new(path))?;
-            let text = Lines::of_text(io::Cursor::new(bytes)).into_text().and_then(io::read_to_string);
-            Ok(text.map_err(|error| format!("cannot read {path}: {error}"))?.parse()?)
+            Ok(protocol::text::decode_lossy(&bytes).parse()?)
         }
     }
 }

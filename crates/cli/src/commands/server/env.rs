@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path, sync::OnceLock};
 
 use anyhow::{Result, bail};
-use metadata::config::{Notice, ServerConfig, properties, server::About};
+use metadata::config::{Notice, ServerConfig, server::About};
 use server::{
     net::certificates::CertificateError,
     runtime::{self, Obstacle, StartError},
@@ -83,7 +83,7 @@ pub(crate) fn log_dir_of_variables() -> Option<String> {
 /// Names the variables that a start with only this file ignores. Fails if one of them controls access.
 pub(super) fn name_unread(path: &Path) -> Result<()> {
     // A config provider may read a variable.
-    let text = properties::text(&small_file::read(path).unwrap_or_default());
+    let text = protocol::text::decode_lossy(&small_file::read(path).unwrap_or_default());
     let of_jvm = environment().0.into_keys().filter(|name| translation::is_file_of_jvm(name));
     let all: BTreeSet<String> = variables().into_iter().chain(of_jvm).collect();
     let unread: Vec<String> = all.into_iter().filter(|name| !text.contains(name.as_str())).collect();

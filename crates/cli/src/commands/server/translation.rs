@@ -257,7 +257,7 @@ impl<'a> Draft<'a> {
 
     /// The text in the file that a variable names. People put the secret itself there, so no error repeats the path.
     fn text_in(&mut self, variable: &str, path: &str, place: &str) -> Option<String> {
-        let text = self.machine.read(path).map(|bytes| properties::text(&bytes));
+        let text = self.machine.read(path).map(|bytes| protocol::text::decode_lossy(&bytes));
         let failed = |reason| format!("{variable} must point to a readable file{place}: {reason}");
         let text = text.map_err(|reason| self.out.errors.push(failed(reason))).ok()?;
         Some(text.trim_end_matches(['\r', '\n']).to_owned())

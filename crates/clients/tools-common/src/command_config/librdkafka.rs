@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use metadata::config::properties::{self, Properties};
+use metadata::config::properties::Properties;
 use protocol::sorted::SortedMap;
 use security::{
     Mechanism,
@@ -174,6 +174,6 @@ impl<'a> Translated<'a> {
     fn pem(&mut self, location: &'static str, text: &'static str) -> Result<Option<String>, String> {
         let Some(file) = self.take(location) else { return Ok(self.take(text).map(str::to_owned)) };
         let bytes = small_file::read(Path::new(file)).map_err(|error| format!("{location}: {error}"))?;
-        Ok(Some(properties::text(&bytes)))
+        Ok(Some(protocol::text::decode_lossy(&bytes)))
     }
 }

@@ -70,16 +70,10 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<String, SchemaError> {
     opened
         .and_then(|file| file.take(bytes_max as u64 + 1).read_to_end(&mut bytes))
         .map_err(|it| refused(it.to_string()))?;
-    let units =
-        |rest: &[u8], unit: fn([u8; 2]) -> u16| rest.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>();
-    let text = match &bytes[..] {
-        _ if bytes.len() > bytes_max => return Err(refused(format!("the file exceeds {} MiB", bytes_max >> 20))),
-        [0xff, 0xfe, rest @ ..] => String::from_utf16(&units(rest, u16::from_le_bytes)).ok(),
-        [0xfe, 0xff, rest @ ..] => String::from_utf16(&units(rest, u16::from_be_bytes)).ok(),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    let text = text.ok_or_else(|| refused("it is neither UTF-8 nor UTF-16; save it as UTF-8".to_owned()))?;
-    Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text))
+    if bytes.len() > bytes_max {
+        return Err(refused(format!("the file exceeds {} MiB", bytes_max >> 20)));
+    }
+    protocol::text::decode(&bytes).ok_or_else(|| refused("it is neither UTF-8 nor UTF-16; save it as UTF-8".to_owned()))
 }
 
 /// Without `.`, and without `..` behind a name.

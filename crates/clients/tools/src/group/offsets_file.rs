@@ -21,28 +21,16 @@ pub struct OffsetsFile {
 
 /// The offsets in a file. An error does not repeat its text, because it may be the wrong file, with a secret.
 pub fn read(path: &Path) -> Result<OffsetsFile, Usage> {
-    let text = decoded(&small_file::read(path).map_err(Usage)?);
-    let text = text.trim_start_matches('\u{feff}');
+    let text = protocol::text::decode_lossy(&small_file::read(path).map_err(Usage)?);
     let file = match text.trim_start().starts_with('{') {
-        true => of_json(text),
-        false => of_lines(text).map(|offsets| OffsetsFile { offsets, may_be_incomplete: false }),
+        true => of_json(&text),
+        false => of_lines(&text).map(|offsets| OffsetsFile { offsets, may_be_incomplete: false }),
     };
     let file =
         file.and_then(
             |file| if file.offsets.is_empty() { Err("the file contains no offsets".to_owned()) } else { Ok(file) },
         );
     file.map_err(|why| Usage(format!("{}: {why}", path.display())))
-}
-
-fn decoded(bytes: &[u8]) -> String {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, _, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    }
 }
 
 fn insert(offsets: &mut PartitionOffsets, topic: &str, partition: i32, offset: i64) -> Result<(), String> {

@@ -5,7 +5,7 @@
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
-use protocol::sorted::SortedSet;
+use protocol::{sorted::SortedSet, text::decode_windows_1252};
 use serde_json::{Map, Value, json};
 use tools_common::schemas::Encoder;
 
@@ -20,9 +20,6 @@ const COLUMNS_MAX: usize = 1 << 14;
 
 /// The delimiters that are detected in the header.
 const DELIMITERS: &[u8] = b",;\t";
-
-/// The characters for the bytes 0x80 to 0x9f, where Windows-1252 differs from Latin-1.
-const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
 #[derive(Clone, Debug, Default)]
 pub struct CsvOptions {
@@ -282,15 +279,11 @@ impl<R: BufRead> CsvRows<R> {
             }
         }
         let decode = |cell: Vec<u8>| match self.encoding {
-            Encoding::Windows1252 => Ok(cell.into_iter().map(from_windows_1252).collect()),
+            Encoding::Windows1252 => Ok(decode_windows_1252(&cell)),
             _ => String::from_utf8(cell).map_err(|_| self.error("invalid UTF-8, although earlier rows are UTF-8")),
         };
         cells.into_iter().map(decode).collect()
     }
-}
-
-fn from_windows_1252(byte: u8) -> char {
-    byte.checked_sub(0x80).and_then(|index| WINDOWS_1252.chars().nth(index.into())).unwrap_or(byte.into())
 }
 
 /// Reads through the first non-blank line, and returns the input so far and the possible delimiters outside quotes.
@@ -340,7 +333,6 @@ mod tests {
             assert_eq!(values(input, CsvOptions::default()).unwrap(), expected, "{}", input.escape_ascii());
         }
         assert_eq!(values(b"", CsvOptions::default()), Ok(Vec::new()));
-        assert_eq!([0x7f, 0x9f, 0xa0].map(from_windows_1252), ['\x7f', 'Ÿ', '\u{a0}']);
     }
 
     #[test]

@@ -44,18 +44,10 @@ pub fn has_name(key: &str, value: &str) -> bool {
     secret::is_like_a_name(key) && !value.is_empty()
 }
 
-/// The text of a file in UTF-8 or UTF-16, without its byte-order mark.
-pub fn text(file: &[u8]) -> String {
-    match encoding::characters(file) {
-        (text, false) => text,
-        (_, true) => String::from_utf8_lossy(file).trim_start_matches('\u{feff}').to_owned(),
-    }
-}
-
 /// The lines that end with a backslash and blanks, and have another line behind them. The backslash then escapes a
 /// blank, and does not join the lines. An editor does not show the difference.
 pub fn blanks_after_backslashes(file: &[u8]) -> Vec<usize> {
-    let text = text(file);
+    let text = protocol::text::decode_lossy(file);
     let lines: Vec<&str> = Lines { rest: Some(&text) }.collect();
     let has_slip = |pair: &[&str]| {
         let line = pair[0].trim_start_matches(BLANKS);

@@ -125,7 +125,7 @@ fn from_certs(draft: &mut Draft<'_>) {
                 continue;
             };
             match draft.machine.read(&path) {
-                Ok(bytes) => draft.set(key, &metadata::config::properties::text(&bytes), &path),
+                Ok(bytes) => draft.set(key, &protocol::text::decode_lossy(&bytes), &path),
                 Err(reason) => draft.report_unreadable(&path, &reason),
             }
         }

@@ -7,19 +7,13 @@
 //! A file that is not UTF-16 is first converted to characters byte by byte, as in Java; [`written`] then restores what
 //! its author wrote. So a line in another encoding than the rest affects no other line.
 
+use protocol::text::{Utf16, decode_lossy, decode_windows_1252};
+
 /// The characters of a file, and whether each stands for one byte.
 pub(super) fn characters(bytes: &[u8]) -> (String, bool) {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        (String::from_utf16_lossy(&units), false)
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        // Without a mark, the zeros in the first character show the byte order.
-        [first, 0, ..] if *first != 0 => wide(bytes, u16::from_le_bytes),
-        [0, second, ..] if *second != 0 => wide(bytes, u16::from_be_bytes),
-        _ => (bytes.iter().copied().map(char::from).collect(), true),
+    match Utf16::detected(bytes) {
+        Some(_) => (decode_lossy(bytes), false),
+        None => (bytes.iter().copied().map(char::from).collect(), true),
     }
 }
 
@@ -33,17 +27,5 @@ pub(super) fn written(text: &str) -> String {
         return text.to_owned();
     }
     let bytes: Vec<u8> = text.chars().filter_map(|c| u8::try_from(c).ok()).collect();
-    String::from_utf8(bytes).unwrap_or_else(|_| {
-        let of_windows = |c: char| match c {
-            '\u{80}'..='\u{9f}' => WINDOWS_1252[c as usize - 0x80],
-            other => other,
-        };
-        text.chars().map(of_windows).collect()
-    })
+    String::from_utf8(bytes).unwrap_or_else(|invalid| decode_windows_1252(invalid.as_bytes()))
 }
-
-/// The characters 0x80 to 0x9f of Windows-1252; five of them are undefined.
-const WINDOWS_1252: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
-    '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
-];
