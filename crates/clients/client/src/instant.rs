@@ -2,17 +2,12 @@
 //!
 //! A number can be in seconds (`date +%s`) or milliseconds (Kafka's timestamps). We accept only times between 1973 and
 //! 2286, so a number is never ambiguous. Any other number, such as 20261125, would silently mean a time in 1970.
-//!
-//! The conversion uses the algorithms of Howard Hinnant's "chrono-compatible low-level date algorithms". Their year
-//! begins in March, so that the leap day comes last.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use protocol::types::Timestamp;
+use protocol::{calendar, types::Timestamp};
 
 use crate::units;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// The time now.
 pub fn now() -> Timestamp {
@@ -25,11 +20,7 @@ pub fn show(time: Timestamp) -> String {
     if time.0 < 0 {
         return "-".to_owned();
     }
-    let (days, ms) = (time.0.div_euclid(DAY_MS), time.0.rem_euclid(DAY_MS));
-    let (year, month, day) = date(days);
-    let (seconds, millis) = (ms / 1000, ms % 1000);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
+    format!("{}.{:03}Z", calendar::format(time.0 / 1000, 'T'), time.0 % 1000)
 }
 
 /// Explains how to write a time.
@@ -75,9 +66,8 @@ fn of_date(text: &str) -> Option<Timestamp> {
     let mut parts = date.split(['-', '/']);
     let year = parts.next().filter(|year| year.len() == 4)?.parse().ok()?;
     let (month, day) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-    let days = days(year, month, day).filter(|_| parts.next().is_none())?;
-    let ms = time.map_or(Some(0), time_of_day)?;
-    let moment = days.checked_mul(DAY_MS)?.checked_add(ms)?;
+    let midnight = calendar::seconds((year, month, day), (0, 0, 0)).filter(|_| parts.next().is_none())?;
+    let moment = midnight * 1000 + time.map_or(Some(0), time_of_day)?;
     (moment >= 0).then_some(Timestamp(moment))
 }
 
@@ -112,33 +102,6 @@ fn offset_of(text: &str) -> Option<i64> {
     let minutes = if minutes.is_empty() { "0" } else { minutes };
     let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
     (hours <= 18 && minutes < 60).then_some(sign * (i64::from(hours) * 60 + i64::from(minutes)))
-}
-
-/// The days from 1970 to a date; `None` if the date does not exist.
-fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    if !(1..=9999).contains(&year) || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let year_from_march = if month <= 2 { year - 1 } else { year };
-    let era = year_from_march.div_euclid(400);
-    let year_of_era = year_from_march.rem_euclid(400);
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    let days = era * 146_097 + day_of_era - 719_468;
-    (date(days) == (year, month, day)).then_some(days)
-}
-
-fn date(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (year, month, day)
 }
 
 #[cfg(test)]

@@ -185,29 +185,14 @@ pub(crate) fn time(value: Value<'_>) -> Option<i64> {
     }
     let (year, rest) = match value.tag {
         tag::UTC_TIME if digits.len() == 12 => {
-            let year: i64 = digits[..2].parse().ok()?;
+            let year: i32 = digits[..2].parse().ok()?;
             (if year < 50 { 2000 + year } else { 1900 + year }, &digits[2..])
         }
         tag::GENERALIZED_TIME if digits.len() == 14 => (digits[..4].parse().ok()?, &digits[4..]),
         _ => return None,
     };
-    let part = |at: usize| rest[at..at + 2].parse::<i64>().ok();
-    let (month, day, hour, minute, second) = (part(0)?, part(2)?, part(4)?, part(6)?, part(8)?);
-    let days_in_month = match month {
-        2 => 28 + i64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)),
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    };
-    if !(1..=12).contains(&month) || !(1..=days_in_month).contains(&day) || hour > 23 || minute > 59 || second > 59 {
-        return None;
-    }
-    // Years begin in March here, so that a leap day is the last one.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days =
-        year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + (month * 153 + 2) / 5 + day
-            - 1
-            - 719_468;
-    Some(((days * 24 + hour) * 60 + minute) * 60 + second)
+    let part = |at: usize| rest[at..at + 2].parse().ok();
+    protocol::calendar::seconds((year, part(0)?, part(2)?), (part(4)?, part(6)?, part(8)?))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@
 //! - [`schema`]: the definition of a message as data, for tools; [`registry`]: all messages by name.
 //! - [`status`]: what a Milena node reports about itself.
 //! - [`error`]: Kafka's error codes.
+//! - [`calendar`]: timestamps as dates.
 //!
 //! Other crates use all of this as `protocol::…`. It is a crate of its own so that it compiles while a C compiler is
 //! busy with zstd, which only record batches need.
@@ -23,6 +24,7 @@
 extern crate self as protocol;
 
 pub mod api;
+pub mod calendar;
 pub mod codec;
 pub mod error;
 pub mod group_status;

@@ -56,7 +56,7 @@ impl CertificateStatus {
     /// Its last valid second: `2027-01-31 23:59:59 UTC`.
     #[must_use]
     pub fn date(&self) -> String {
-        date(self.expires_ms.div_euclid(1000) - 1)
+        format!("{} UTC", crate::calendar::format(self.expires_ms.div_euclid(1000) - 1, ' '))
     }
 
     /// `expires on …` or `expired on …`.
@@ -130,29 +130,4 @@ pub struct PendingCertificate {
     pub listener: String,
     /// The [`first_expiry`] of its chain.
     pub expires_ms: i64,
-}
-
-/// Seconds since 1970 as a date.
-fn date(seconds: i64) -> String {
-    // Years begin in March here, so that a leap day is the last one. They repeat after 146,097 days.
-    let (days, second) = (seconds.div_euclid(86_400) + 719_468, seconds.rem_euclid(86_400));
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (year * 365 + year / 4 - year / 100);
-    let month = (day * 5 + 2) / 153;
-    let day = day - (month * 153 + 2) / 5 + 1;
-    let (year, month) = (era * 400 + year + i64::from(month >= 10), (month + 2) % 12 + 1);
-    format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02} UTC", second / 3600, second / 60 % 60, second % 60)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dates_are_in_utc() {
-        assert_eq!(date(0), "1970-01-01 00:00:00 UTC");
-        assert_eq!(date(1_709_208_000), "2024-02-29 12:00:00 UTC");
-        assert_eq!(date(253_402_300_799), "9999-12-31 23:59:59 UTC");
-    }
 }
