@@ -5,6 +5,12 @@
 
 use std::{borrow::Cow, fmt, ops::Range, time::Duration};
 
+use base64::{
+    Engine as _,
+    alphabet::URL_SAFE,
+    engine::{GeneralPurpose, general_purpose::NO_PAD},
+};
+
 /// Declares a type for a number, with its encoding.
 macro_rules! number {
     ($(#[$meta:meta])* $name:ident($inner:ty)) => {
@@ -161,7 +167,7 @@ impl Uuid {
     pub fn random_from(mut bytes: [u8; 16]) -> Option<Self> {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
-        (BASE64[usize::from(bytes[0] >> 2)] != b'-').then_some(Self(bytes))
+        Some(Self(bytes)).filter(|id| !id.to_string().starts_with('-'))
     }
 
     /// Whether this is "no id".
@@ -171,17 +177,13 @@ impl Uuid {
     }
 }
 
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// The last character of an ID holds only two of its bits. Kafka ignores the other four.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = [0u8; 22];
-        for (i, out) in text.iter_mut().enumerate() {
-            let bit = i * 6;
-            let (byte, shift) = (bit / 8, bit % 8);
-            let pair = u16::from(self.0[byte]) << 8 | u16::from(self.0.get(byte + 1).copied().unwrap_or(0));
-            *out = BASE64[usize::from(pair >> (10 - shift) & 0x3f)];
-        }
+        BASE64.encode_slice(self.0, &mut text).expect("16 bytes take 22 characters");
         f.pad(std::str::from_utf8(&text).expect("base64 is ASCII"))
     }
 }
@@ -202,23 +204,11 @@ impl std::str::FromStr for Uuid {
 
     fn from_str(text: &str) -> Result<Self, ParseUuidError> {
         let text = text.strip_suffix("==").unwrap_or(text);
-        if text.len() != 22 {
-            return Err(ParseUuidError);
+        let mut bytes = [0; 16];
+        match BASE64.decode_slice(text, &mut bytes) {
+            Ok(16) => Ok(Self(bytes)),
+            _ => Err(ParseUuidError),
         }
-        let mut bits: u128 = 0;
-        for (i, c) in text.bytes().enumerate() {
-            let value = u128::from(match c {
-                b'A'..=b'Z' => c - b'A',
-                b'a'..=b'z' => c - b'a' + 26,
-                b'0'..=b'9' => c - b'0' + 52,
-                b'-' => 62,
-                b'_' => 63,
-                _ => return Err(ParseUuidError),
-            });
-            // The last character holds two bits of the id. Kafka ignores the other four, which are padding.
-            bits = if i < 21 { bits << 6 | value } else { bits << 2 | value >> 4 };
-        }
-        Ok(Self(bits.to_be_bytes()))
     }
 }
 
@@ -363,6 +353,9 @@ mod tests {
     fn an_id_is_shown_as_kafka_shows_it() {
         assert_eq!(Uuid::ZERO.to_string(), "AAAAAAAAAAAAAAAAAAAAAA");
         assert_eq!(Uuid::ONE.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
+        for padded_or_with_trailing_bits in ["AAAAAAAAAAAAAAAAAAAAAQ==", "AAAAAAAAAAAAAAAAAAAAAf"] {
+            assert_eq!(padded_or_with_trailing_bits.parse(), Ok(Uuid::ONE));
+        }
     }
 
     #[test]

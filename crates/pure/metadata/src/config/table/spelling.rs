@@ -4,6 +4,7 @@
 //! computed.
 
 use protocol::sorted::SortedMap;
+use strsim::levenshtein;
 
 /// The known names.
 pub(super) struct Spellings {
@@ -36,7 +37,7 @@ impl Spellings {
                 && (own & !its).count_ones() as usize <= 2 * tolerated
                 && (its & !own).count_ones() as usize <= 2 * tolerated
         };
-        let near = self.names.iter().filter(may_be_near).map(|(known, _)| (distance(name, known), *known)).min()?;
+        let near = self.names.iter().filter(may_be_near).map(|(known, _)| (levenshtein(name, known), *known)).min()?;
         (near.0 <= tolerated).then_some(near.1)
     }
 }
@@ -49,21 +50,6 @@ fn letters(name: &str) -> String {
 fn pairs(name: &str) -> u128 {
     let bit = |pair: &[u8]| 1_u128 << ((usize::from(pair[0]) * 37 + usize::from(pair[1])) % 127);
     name.as_bytes().windows(2).fold(0, |bits, pair| bits | bit(pair))
-}
-
-/// The edit distance: how many bytes must be inserted, removed or replaced to get from one to the other.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.bytes().enumerate() {
-            let replaced = diagonal + usize::from(x != y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
