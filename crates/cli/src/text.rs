@@ -91,7 +91,7 @@ pub(crate) fn total(parts: impl Iterator<Item = Option<i64>>, show: fn(i64) -> S
     }
 }
 
-/// Breaks text at spaces into lines of at most `width` characters; only a single word may be longer. A command
+/// Breaks text at spaces into lines of at most `width` columns; only a single word may be longer. A command
 /// between backticks is one word: a part of it, copied alone, could do something else.
 pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
@@ -102,7 +102,7 @@ pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
         let word = &rest[..end];
         rest = rest[end..].trim_start();
         match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
+            Some(line) if line.width() + 1 + word.width() <= width => {
                 line.push(' ');
                 line.push_str(word);
             }
@@ -141,6 +141,7 @@ mod tests {
     fn text_is_broken_at_spaces() {
         assert_eq!(wrap("one two  three\nfour", 9), ["one two", "three", "four"]);
         assert_eq!(wrap("incomprehensible", 4), ["incomprehensible"]);
+        assert_eq!(wrap("주문 주문", 8), ["주문", "주문"]);
         assert_eq!(wrap("run `milena a 'b  c'`. Then wait", 9), ["run", "`milena a 'b  c'`.", "Then wait"]);
     }
 }
