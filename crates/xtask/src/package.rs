@@ -170,7 +170,7 @@ fn assemble(
         .iter()
         .map(|file| Entry { path: format!("{name}/{}", file.path.trim_start_matches("usr/")), ..file.clone() })
         .collect();
-    fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds), compression)?)?;
+    fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds)?, compression)?)?;
     fs::write(&packages.deb, deb::package(&product, &files, &root().join("packaging"), compression)?)?;
     fs::write(&packages.oci, oci::image(&product, licenses, compression)?)?;
     let names = packages.all().into_iter().filter_map(Path::file_name);

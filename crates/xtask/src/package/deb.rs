@@ -47,8 +47,8 @@ pub(super) fn package(product: &Product, files: &[Entry], scripts: &Path, compre
     let mut package = b"!<arch>\n".to_vec();
     for (name, bytes) in [
         ("debian-binary", b"2.0\n".to_vec()),
-        ("control.tar.gz", gzip(&tar::archive(&about, product.seconds), compression)?),
-        ("data.tar.gz", gzip(&tar::archive(files, product.seconds), compression)?),
+        ("control.tar.gz", gzip(&tar::archive(&about, product.seconds)?, compression)?),
+        ("data.tar.gz", gzip(&tar::archive(files, product.seconds)?, compression)?),
     ] {
         package.extend(format!("{name:<16}{:<12}0     0     100644  {:<10}`\n", product.seconds, bytes.len()).bytes());
         package.extend(&bytes);

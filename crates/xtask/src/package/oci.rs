@@ -85,7 +85,7 @@ fn architecture() -> &'static str {
 
 /// The image of this binary.
 pub(super) fn image(product: &Product, licenses: &[Entry], compression: Compression) -> Result<Vec<u8>> {
-    let layer = tar::archive(&root(product, licenses)?, product.seconds);
+    let layer = tar::archive(&root(product, licenses)?, product.seconds)?;
     let packed = gzip(&layer, compression)?;
     let config = format!(
         r#"{{"architecture":"{}","os":"linux","config":{{"User":"{USER}:{USER}","ExposedPorts":{{"8081/tcp":{{}},"9092/tcp":{{}}}},"Volumes":{{"/{DATA}":{{}}}},"WorkingDir":"/{DATA}","Env":["PATH=/usr/bin"],"Entrypoint":["/usr/bin/milena"],"Cmd":["entrypoint"],"Healthcheck":{HEALTHCHECK},"StopSignal":"SIGTERM","Labels":{}}},"rootfs":{{"type":"layers","diff_ids":["sha256:{}"]}}}}"#,
@@ -111,7 +111,7 @@ pub(super) fn image(product: &Product, licenses: &[Entry], compression: Compress
     );
     blobs.push(Entry::file("index.json", 0o644, index));
     blobs.push(Entry::file("oci-layout", 0o644, r#"{"imageLayoutVersion":"1.0.0"}"#));
-    Ok(tar::archive(&blobs, product.seconds))
+    tar::archive(&blobs, product.seconds)
 }
 
 /// A registry links the image to its repository by the source label, which only a workflow knows.

@@ -1,5 +1,8 @@
 //! Writes tar archives (POSIX ustar) whose files belong to whom we say, whoever runs this.
 
+use anyhow::{Context as _, Result};
+use tar::{Builder, EntryType, Header};
+
 /// What a path is.
 #[derive(Clone, Debug)]
 pub(super) enum Kind {
@@ -34,55 +37,66 @@ impl Entry {
     }
 }
 
-const BLOCK: usize = 512;
-
 /// An archive of these entries, and of the directories they lie in, all changed at `seconds` since 1970.
-///
-/// # Panics
-/// If a path is longer than 100 bytes.
-pub(super) fn archive(entries: &[Entry], seconds: u64) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut there: Vec<String> = Vec::new();
+pub(super) fn archive(entries: &[Entry], seconds: u64) -> Result<Vec<u8>> {
+    let mut builder = Builder::new(Vec::new());
+    let mut there: Vec<&str> = Vec::new();
     for entry in entries {
         for (at, _) in entry.path.match_indices('/') {
             let parent = &entry.path[..at];
-            if !there.iter().any(|path| path == parent) {
-                put(&mut bytes, &Entry::directory(parent, 0o755), seconds);
-                there.push(parent.to_owned());
+            if !there.contains(&parent) {
+                append(&mut builder, &Entry::directory(parent, 0o755), seconds)?;
+                there.push(parent);
             }
         }
-        put(&mut bytes, entry, seconds);
-        there.push(entry.path.clone());
+        append(&mut builder, entry, seconds)?;
+        there.push(&entry.path);
     }
-    bytes.resize(bytes.len() + 2 * BLOCK, 0);
-    bytes
+    Ok(builder.into_inner()?)
 }
 
-fn put(bytes: &mut Vec<u8>, entry: &Entry, seconds: u64) {
-    let (content, kind, name) = match &entry.kind {
-        Kind::File(content) => (&content[..], b'0', entry.path.clone()),
-        Kind::Directory => (&[][..], b'5', format!("{}/", entry.path)),
-        Kind::Link(_) => (&[][..], b'2', entry.path.clone()),
+fn append(builder: &mut Builder<Vec<u8>>, entry: &Entry, seconds: u64) -> Result<()> {
+    let mut header = Header::new_ustar();
+    let (content, kind, path) = match &entry.kind {
+        Kind::File(content) => (&content[..], EntryType::Regular, entry.path.clone()),
+        Kind::Directory => (&[][..], EntryType::Directory, format!("{}/", entry.path)),
+        Kind::Link(target) => {
+            header.set_link_name(target)?;
+            (&[][..], EntryType::Symlink, entry.path.clone())
+        }
     };
-    let mut header = [0u8; BLOCK];
-    let mut field = |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    assert!(name.len() <= 100, "{name} is too long for a tar archive");
-    field(0, &name);
-    field(100, &format!("{:07o}", entry.mode));
-    field(108, &format!("{:07o}", entry.owner));
-    field(116, &format!("{:07o}", entry.owner));
-    field(124, &format!("{:011o}", content.len()));
-    field(136, &format!("{seconds:011o}"));
-    // The checksum counts its own field as spaces.
-    field(148, "        ");
-    if let Kind::Link(target) = entry.kind {
-        field(157, target);
+    header.set_entry_type(kind);
+    header.set_mode(entry.mode);
+    header.set_uid(entry.owner.into());
+    header.set_gid(entry.owner.into());
+    header.set_size(content.len() as u64);
+    header.set_mtime(seconds);
+    builder.append_data(&mut header, &path, content).with_context(|| format!("archiving {path}"))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn the_system_tar_lists_the_given_owners_modes_and_time() {
+        let owned = Entry { owner: 1000, ..Entry::directory("var/data", 0o700) };
+        let entries = [Entry::file("bin/a", 0o755, "text"), Entry::link("bin/b", "/bin/a"), owned];
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, archive(&entries, 86_400).unwrap()).unwrap();
+        let listed = Command::new("tar").args(["--utc", "--numeric-owner", "-tvf"]).arg(file.path()).output().unwrap();
+        let listed = String::from_utf8(listed.stdout).unwrap();
+        assert_eq!(
+            listed.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect::<Vec<_>>(),
+            [
+                "drwxr-xr-x 0/0 0 1970-01-02 00:00 bin/",
+                "-rwxr-xr-x 0/0 4 1970-01-02 00:00 bin/a",
+                "lrwxrwxrwx 0/0 0 1970-01-02 00:00 bin/b -> /bin/a",
+                "drwxr-xr-x 0/0 0 1970-01-02 00:00 var/",
+                "drwx------ 1000/1000 0 1970-01-02 00:00 var/data/",
+            ]
+        );
     }
-    field(257, "ustar\x0000");
-    header[156] = kind;
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    header[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());
-    bytes.extend_from_slice(&header);
-    bytes.extend_from_slice(content);
-    bytes.resize(bytes.len().next_multiple_of(BLOCK), 0);
 }
