@@ -36,20 +36,6 @@ type Chunk<K, V> = Vec<(K, V)>;
 /// The index of a chunk, and of an entry in it. A new entry is inserted before the one at its place.
 type Place = (usize, usize);
 
-/// Finds the place of a key in sorted chunks, or the place where it would be inserted. No chunk may be empty.
-///
-/// # Errors
-/// There is no such key.
-pub fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(chunks: &[impl Borrow<Vec<(K, V)>>], key: &Q) -> Result<Place, Place> {
-    let after = chunks.partition_point(|chunk| chunk.borrow()[0].0.borrow() <= key);
-    let chunk = after.saturating_sub(1);
-    let Some(entries) = chunks.get(chunk) else { return Err((0, 0)) };
-    match entries.borrow().binary_search_by(|(other, _)| other.borrow().cmp(key)) {
-        Ok(at) => Ok((chunk, at)),
-        Err(at) => Err((chunk, at)),
-    }
-}
-
 /// A map in the order of its keys.
 #[derive(Clone)]
 pub struct SortedMap<K, V> {
@@ -338,7 +324,12 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        find::<K, V, Q>(&self.chunks, key)
+        let chunk = self.chunks.partition_point(|chunk| chunk[0].0.borrow() <= key).saturating_sub(1);
+        let Some(entries) = self.chunks.get(chunk) else { return Err((0, 0)) };
+        match entries.binary_search_by(|(other, _)| other.borrow().cmp(key)) {
+            Ok(at) => Ok((chunk, at)),
+            Err(at) => Err((chunk, at)),
+        }
     }
 
     fn places<Q: Ord + ?Sized>(&self, start: Bound<&Q>, end: Bound<&Q>) -> (Place, Place)

@@ -25,7 +25,6 @@ pub mod pattern;
 pub mod runtime;
 mod schedule;
 pub mod share_state;
-mod shared_map;
 pub mod transaction;
 
 pub use partition_for::{KeyHash, partition_for};

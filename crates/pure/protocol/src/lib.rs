@@ -19,7 +19,7 @@ pub mod records;
 pub mod text;
 
 pub use bug_switches::{self as bugs, mark};
-pub use collections::{sorted, visits};
+pub use collections::{persistent, sorted, visits};
 pub use wire::*;
 
 /// The prefix of the groups in which `milena table sync` publishes its offsets.

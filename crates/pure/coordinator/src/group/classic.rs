@@ -22,6 +22,7 @@ use protocol::{
         join_group::{JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember},
         sync_group::SyncGroupResponse,
     },
+    persistent::PersistentSet,
     sorted::{SortedMap, SortedSet},
     stored::{consumer_protocol::ConsumerProtocolSubscription, split_prefix},
     types::{Monotonic, Now, Str, Timestamp},
@@ -34,10 +35,7 @@ use super::{
     state::{StoredClassic, StoredMember},
     text,
 };
-use crate::{
-    runtime::{Completion, Token},
-    shared_map::SharedSet,
-};
+use crate::runtime::{Completion, Token};
 
 mod members;
 
@@ -105,7 +103,7 @@ pub(super) struct InitialDelay {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Syncing {
     pub deadline: Monotonic,
-    pub missing: SharedSet<Arc<str>>,
+    pub missing: PersistentSet<Arc<str>>,
 }
 
 /// A parked request, and what its response depends on.

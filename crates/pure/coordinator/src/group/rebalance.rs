@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use protocol::{
     ErrorCode,
+    persistent::PersistentSet,
     types::{Monotonic, Now},
 };
 
@@ -21,7 +22,7 @@ use super::{
     records,
     request::Response,
 };
-use crate::{runtime::Token, shared_map::SharedSet};
+use crate::runtime::Token;
 
 /// How long a new member may wait in its first join. It does not know its id yet and cannot send heartbeats, so the
 /// coordinator could not tell otherwise whether it is gone. If a rebalance takes longer, the member gets a response and
@@ -202,7 +203,7 @@ impl Decision<'_> {
     }
 
     /// The time to sync is over. Removes the members that have not synced.
-    pub(super) fn syncing_expired(&mut self, missing: &SharedSet<Arc<str>>) {
+    pub(super) fn syncing_expired(&mut self, missing: &PersistentSet<Arc<str>>) {
         for id in missing.keys() {
             self.drop_member(id, Cause::Late);
         }

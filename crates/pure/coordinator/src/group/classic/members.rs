@@ -6,29 +6,31 @@
 
 use std::{ops::Deref, sync::Arc};
 
-use protocol::types::Monotonic;
+use protocol::{
+    persistent::{PersistentMap, PersistentSet},
+    types::Monotonic,
+};
 
 use super::{Member, Protocols};
-use crate::shared_map::{SharedMap, SharedSet};
 
 /// See the [module](self). Reads like a map of the members by their ids.
 #[derive(Clone, Debug, Default)]
 pub(in crate::group) struct Members {
-    by_id: SharedMap<Arc<str>, Arc<Member>>,
+    by_id: PersistentMap<Arc<str>, Arc<Member>>,
     /// The member with each instance id.
-    by_instance: SharedMap<Arc<str>, Arc<str>>,
+    by_instance: PersistentMap<Arc<str>, Arc<str>>,
     /// Ids that were assigned but not used yet, with the time at which they expire.
-    pending: SharedMap<Arc<str>, Monotonic>,
+    pending: PersistentMap<Arc<str>, Monotonic>,
     /// The deadlines of all members and pending ids.
-    deadlines: SharedSet<(Monotonic, Arc<str>)>,
+    deadlines: PersistentSet<(Monotonic, Arc<str>)>,
     /// How many have a parked join.
     joining: usize,
     /// How many support each protocol.
-    supporting: SharedMap<Arc<str>, usize>,
+    supporting: PersistentMap<Arc<str>, usize>,
 }
 
 impl Deref for Members {
-    type Target = SharedMap<Arc<str>, Arc<Member>>;
+    type Target = PersistentMap<Arc<str>, Arc<Member>>;
 
     fn deref(&self) -> &Self::Target {
         &self.by_id
@@ -53,7 +55,7 @@ impl Members {
 
     /// Removes a member.
     pub(in crate::group) fn remove(&mut self, id: &str) -> Option<Arc<Member>> {
-        let member = self.by_id.remove(id)?;
+        let member = self.by_id.take(id)?;
         if let Some(instance) = &member.instance_id {
             self.by_instance.remove(instance);
         }
@@ -105,8 +107,8 @@ impl Members {
 
     /// Stops waiting for a client to join with this id. Returns whether the id was pending.
     pub(in crate::group) fn forget_pending(&mut self, id: &str) -> bool {
-        let deadline = self.pending.remove(id);
-        deadline.is_some_and(|deadline| self.deadlines.remove(&(deadline, Arc::from(id))).is_some())
+        let deadline = self.pending.take(id);
+        deadline.is_some_and(|deadline| self.deadlines.remove(&(deadline, Arc::from(id))))
     }
 
     /// Whether a member has this id, or it is pending.
@@ -115,13 +117,13 @@ impl Members {
     }
 
     /// The ids with which no client has joined yet.
-    pub(in crate::group) const fn pending(&self) -> &SharedMap<Arc<str>, Monotonic> {
+    pub(in crate::group) const fn pending(&self) -> &PersistentMap<Arc<str>, Monotonic> {
         &self.pending
     }
 
     /// The next deadline, and the member or pending id that has it.
     pub(in crate::group) fn next_deadline(&self) -> Option<&(Monotonic, Arc<str>)> {
-        self.deadlines.keys().next()
+        self.deadlines.first_key_value().map(|(key, ())| key)
     }
 
     /// The number of members with a parked join.
@@ -135,7 +137,7 @@ impl Members {
     }
 }
 
-fn support(supporting: &mut SharedMap<Arc<str>, usize>, protocols: &Protocols) {
+fn support(supporting: &mut PersistentMap<Arc<str>, usize>, protocols: &Protocols) {
     for name in protocols.distinct_names() {
         match supporting.get_mut(name) {
             Some(count) => *count += 1,
@@ -144,7 +146,7 @@ fn support(supporting: &mut SharedMap<Arc<str>, usize>, protocols: &Protocols) {
     }
 }
 
-fn abandon(supporting: &mut SharedMap<Arc<str>, usize>, protocols: &Protocols) {
+fn abandon(supporting: &mut PersistentMap<Arc<str>, usize>, protocols: &Protocols) {
     for name in protocols.distinct_names() {
         match supporting.get_mut(name) {
             Some(count) if *count > 1 => *count -= 1,

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use protocol::{
     DecodeError,
     codec::Message,
+    persistent::PersistentMap,
     sorted::{SortedMap, SortedSet},
     stored::consumer_groups::{
         ClassicMemberMetadata, ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue,
@@ -27,13 +28,10 @@ use protocol::{
 };
 
 use super::{AtRest, Family, LaterGroup, Replayed};
-use crate::{
-    group::{
-        assignor::Partitions,
-        classic::{Protocol, Protocols},
-        text,
-    },
-    shared_map::SharedMap,
+use crate::group::{
+    assignor::Partitions,
+    classic::{Protocol, Protocols},
+    text,
 };
 
 /// The partitions of a member, each with the epoch in which the member got it.
@@ -51,18 +49,18 @@ pub(in crate::group) struct ConsumerGroup {
     target_epoch: Option<i32>,
     /// When the targets were computed; 0 if unknown.
     pub target_time: Timestamp,
-    members: SharedMap<Arc<str>, Arc<Member>>,
+    members: PersistentMap<Arc<str>, Arc<Member>>,
     at_rest: AtRest,
-    targets: SharedMap<Arc<str>, Arc<Partitions>>,
+    targets: PersistentMap<Arc<str>, Arc<Partitions>>,
     patterns: SortedMap<Arc<str>, Matched>,
     /// Whether there is a record of type 4, which Kafka no longer writes.
     pub has_partition_metadata: bool,
     /// The member that has a partition, or still has to give it up.
     ///
     /// While a compacted log is replayed, a partition can have several, because the record that released it is gone.
-    owners: SharedMap<(Uuid, i32), Vec<Arc<str>>>,
+    owners: PersistentMap<(Uuid, i32), Vec<Arc<str>>>,
     /// The member with each instance id.
-    instances: SharedMap<Arc<str>, Arc<str>>,
+    instances: PersistentMap<Arc<str>, Arc<str>>,
     /// How many members and patterns want each topic.
     wanted: Arc<SortedMap<Arc<str>, usize>>,
     counts: Box<Counts>,
@@ -268,7 +266,7 @@ impl Family for ConsumerGroup {
                             .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, *partition)));
                         self.targets.insert(id, Arc::new(partitions.collect()));
                     }
-                    None => drop(self.targets.remove(&id)),
+                    None => _ = self.targets.remove(&id),
                 }
             }
             ConsumerGroupCurrentMemberAssignmentKey::KEY => {
@@ -324,12 +322,12 @@ impl ConsumerGroup {
     }
 
     /// Its members, by id.
-    pub(in crate::group) const fn members(&self) -> &SharedMap<Arc<str>, Arc<Member>> {
+    pub(in crate::group) const fn members(&self) -> &PersistentMap<Arc<str>, Arc<Member>> {
         &self.members
     }
 
     /// The targets of its members.
-    pub(in crate::group) const fn targets(&self) -> &SharedMap<Arc<str>, Arc<Partitions>> {
+    pub(in crate::group) const fn targets(&self) -> &PersistentMap<Arc<str>, Arc<Partitions>> {
         &self.targets
     }
 
@@ -425,7 +423,7 @@ impl ConsumerGroup {
     }
 
     fn remove(&mut self, id: &str) {
-        let Some(member) = self.members.remove(id) else { return };
+        let Some(member) = self.members.take(id) else { return };
         self.at_rest.change(member.at_rest(), None);
         forget(Arc::make_mut(&mut self.wanted), member.topics.iter());
         self.disown(&member);

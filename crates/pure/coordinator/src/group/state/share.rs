@@ -7,6 +7,7 @@ use std::sync::Arc;
 use protocol::{
     DecodeError, Encode,
     codec::{self, Message},
+    persistent::PersistentMap,
     sorted::{SortedMap, SortedSet},
     stored::{
         prefixed,
@@ -27,7 +28,6 @@ use super::{Family, LaterGroup, Replayed, versioned};
 use crate::{
     group::{assignor::Partitions, text},
     runtime::Record,
-    shared_map::SharedMap,
 };
 
 /// A share group in the log.
@@ -36,9 +36,9 @@ pub(in crate::group) struct ShareGroup {
     epoch: Option<i32>,
     /// A hash over the topics that it reads.
     pub metadata_hash: i64,
-    pub members: SharedMap<Arc<str>, Arc<ShareMember>>,
+    pub members: PersistentMap<Arc<str>, Arc<ShareMember>>,
     /// What the last assignment gave each member.
-    pub target: SharedMap<Arc<str>, Arc<Partitions>>,
+    pub target: PersistentMap<Arc<str>, Arc<Partitions>>,
     assigned: Option<(i32, Timestamp)>,
     /// The partitions whose state the share coordinators keep.
     pub tracked: Option<Tracked>,

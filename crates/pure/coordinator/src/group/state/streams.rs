@@ -15,6 +15,7 @@ use protocol::{
     DecodeError,
     codec::Message,
     internal_topic::InternalTopic,
+    persistent::PersistentMap,
     sorted::{SortedMap, SortedSet},
     stored::streams_groups::{
         CurrentTaskIds, StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue,
@@ -27,12 +28,9 @@ use protocol::{
 };
 
 use super::{AtRest, Family, LaterGroup, Replayed};
-use crate::{
-    group::{
-        assignor::{Role, Task, Tasks},
-        text,
-    },
-    shared_map::SharedMap,
+use crate::group::{
+    assignor::{Role, Task, Tasks},
+    text,
 };
 
 /// Names and values, in the order of their names.
@@ -59,13 +57,13 @@ pub(in crate::group) struct StreamsGroup {
     /// When the targets were computed; 0 if unknown.
     pub target_time: Timestamp,
     topology: Option<Arc<Topology>>,
-    members: SharedMap<Arc<str>, Arc<Member>>,
+    members: PersistentMap<Arc<str>, Arc<Member>>,
     /// The member with each instance ID.
-    instances: SharedMap<Arc<str>, Arc<str>>,
+    instances: PersistentMap<Arc<str>, Arc<str>>,
     at_rest: AtRest,
-    targets: SharedMap<Arc<str>, Arc<Tasks>>,
+    targets: PersistentMap<Arc<str>, Arc<Tasks>>,
     /// The members that have each task, or still have to give it up.
-    holders: SharedMap<(Arc<str>, i32), Holders>,
+    holders: PersistentMap<(Arc<str>, i32), Holders>,
 }
 
 /// The topology of an application: the topics that it reads and writes.
@@ -322,7 +320,7 @@ impl Family for StreamsGroup {
                         let tasks = target([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
                         self.targets.insert(id, Arc::new(tasks));
                     }
-                    None => drop(self.targets.remove(&id)),
+                    None => _ = self.targets.remove(&id),
                 }
             }
             StreamsGroupCurrentMemberAssignmentKey::KEY => {
@@ -375,12 +373,12 @@ impl StreamsGroup {
     }
 
     /// Its members, by id.
-    pub(in crate::group) const fn members(&self) -> &SharedMap<Arc<str>, Arc<Member>> {
+    pub(in crate::group) const fn members(&self) -> &PersistentMap<Arc<str>, Arc<Member>> {
         &self.members
     }
 
     /// The targets of its members.
-    pub(in crate::group) const fn targets(&self) -> &SharedMap<Arc<str>, Arc<Tasks>> {
+    pub(in crate::group) const fn targets(&self) -> &PersistentMap<Arc<str>, Arc<Tasks>> {
         &self.targets
     }
 
@@ -404,7 +402,7 @@ impl StreamsGroup {
         let mut group = self.clone();
         group.remove(id);
         group.update(&successor.id, |member| member.clone_from(successor));
-        let target = group.targets.remove(id).unwrap_or_default();
+        let target = group.targets.take(id).unwrap_or_default();
         group.targets.insert(Arc::clone(&successor.id), target);
         group
     }
@@ -449,7 +447,7 @@ impl StreamsGroup {
     }
 
     fn remove(&mut self, id: &str) {
-        if let Some(member) = self.members.remove(id) {
+        if let Some(member) = self.members.take(id) {
             self.at_rest.change(member.at_rest(), None);
             self.release(&member);
         }

@@ -1,7 +1,7 @@
-//! The sorted map from which images are built.
+//! A sorted map for state that is copied often and changed little, such as metadata images and groups.
 //!
 //! Clones share their entries, and a change copies only the path to one entry. Iterators report to
-//! [`protocol::visits`], so that tests notice a scan of the image.
+//! [`visits`](crate::visits), so that tests notice a scan.
 
 use std::{
     borrow::Borrow,
@@ -15,11 +15,14 @@ use rpds::RedBlackTreeMapSync;
 /// See the [module](self).
 pub struct PersistentMap<K, V>(RedBlackTreeMapSync<K, V>);
 
+/// The same for keys without values.
+pub type PersistentSet<K> = PersistentMap<K, ()>;
+
 /// The entries of a map, in key order.
 pub type Iter<'a, K, V> = Inspect<<&'a RedBlackTreeMapSync<K, V> as IntoIterator>::IntoIter, fn(&(&'a K, &'a V))>;
 
 fn count_visit<T>(_: &T) {
-    protocol::visits::add(1);
+    crate::visits::add(1);
 }
 
 impl<K: Ord, V> PersistentMap<K, V> {
@@ -86,7 +89,7 @@ impl<K: Ord, V> PersistentMap<K, V> {
         self.0.range(range).inspect(count_visit)
     }
 
-    pub(super) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q> + Clone,
         V: Clone,
@@ -94,16 +97,38 @@ impl<K: Ord, V> PersistentMap<K, V> {
         self.0.get_mut(key)
     }
 
-    pub(super) fn insert(&mut self, key: K, value: V) {
+    pub fn get_or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V
+    where
+        K: Clone,
+        V: Clone,
+    {
+        if !self.contains_key(&key) {
+            self.insert(key.clone(), make());
+        }
+        self.get_mut(&key).expect("the key was just inserted")
+    }
+
+    pub fn insert(&mut self, key: K, value: V) {
         self.0.insert_mut(key, value);
     }
 
     /// Returns whether the key was present.
-    pub(super) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> bool
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> bool
     where
         K: Borrow<Q>,
     {
         self.0.remove_mut(key)
+    }
+
+    /// Removes a key, and returns a clone of its value, which other maps may still share.
+    pub fn take<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+        V: Clone,
+    {
+        let value = self.get(key)?.clone();
+        self.remove(key);
+        Some(value)
     }
 }
 
@@ -147,5 +172,11 @@ impl<'a, K: Ord, V> IntoIterator for &'a PersistentMap<K, V> {
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()
+    }
+}
+
+impl<K: Ord, V> FromIterator<(K, V)> for PersistentMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
     }
 }
