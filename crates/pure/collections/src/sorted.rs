@@ -2,8 +2,7 @@
 //! node.
 //!
 //! Their purpose is a shorter compile time. The compiler generates the code of a map for every pair of key and value
-//! types, and the code of `BTreeMap` is five to ten times as large as that of [`SortedMap`]. There are more than 300
-//! pairs.
+//! types, and `BTreeMap` takes more than twice the time and code of [`SortedMap`]. There are more than 300 pairs.
 //!
 //! A map is a list of sorted chunks of at most [`CHUNK`] entries. A lookup takes two binary searches. An insertion
 //! moves at most one chunk's entries and, when a chunk is full, the list of chunks. Up to millions of entries, this
