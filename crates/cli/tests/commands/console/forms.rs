@@ -328,6 +328,18 @@ fn the_page_of_a_group_shows_the_same_lag_in_its_totals_and_its_chart() {
 }
 
 #[test]
+fn the_scale_of_a_chart_ends_at_the_next_round_number() {
+    let it = Fixture::start();
+    it.run("group reset-offsets g -t t --to-earliest --execute");
+    for (added, top, half, y) in [(0, "2", "1", 60), (3, "4", "2", 15), (1497, "2,000", "1,000", 15)] {
+        it.node.ok_with(&["produce", "t"], &"x\n".repeat(added));
+        let page = it.open("group?id=g");
+        assert!(page.contains(&format!("<span>{top}</span><span>{half}</span><span>0</span>")), "{page}");
+        assert!(page.contains(&format!("600 {y}.0h0")), "{page}");
+    }
+}
+
+#[test]
 fn with_an_offline_partition_a_key_is_deleted_from_the_others_and_the_deletion_fails() {
     const SKIPPED: &str = "could not be searched: 0 (no leader)";
     let mut site = Site::of(&[1], &[2]);

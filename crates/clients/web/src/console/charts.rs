@@ -28,44 +28,72 @@ const SPAN_MIN_MS: i64 = 60_000;
 /// How far back it looks to tell when a group catches up.
 const TREND_MS: i64 = 300_000;
 
-fn chart(title: &str, when: Html, sentence: &str, drawing: Html, since: &str) -> Html {
+/// The vertical scale. It runs from 0 to a round number whose half is a whole number too.
+#[derive(Clone, Copy)]
+struct Scale {
+    top: i64,
+}
+
+impl Scale {
+    fn up_to(peak: f64) -> Self {
+        let mut tops = (0..18).flat_map(|power| [2, 4, 6, 8, 10].map(|digit| digit * 10_i64.pow(power)));
+        Self { top: tops.find(|top| *top as f64 >= peak).unwrap_or(i64::MAX) }
+    }
+
+    fn height(self, value: f64) -> f64 {
+        value / self.top as f64 * HEIGHT as f64
+    }
+}
+
+/// The SVG elements of a chart, and the ranges of its axes.
+struct Plot {
+    shapes: Html,
+    scale: Scale,
+    /// How long ago the left edge is.
+    since: String,
+}
+
+/// The labels are outside the SVG, which would stretch them.
+fn chart(title: &str, when: Html, sentence: &str, plot: Plot) -> Html {
+    let labels = [plot.scale.top, plot.scale.top / 2, 0].map(|value| html!("<span>{}</span>", human::count(value)));
+    let grid = format!("M0 0H{WIDTH}M0 {}H{WIDTH}", HEIGHT / 2);
     html!(
         "<figure><figcaption><b>{}</b> <span class=\"quiet\">{}</span></figcaption>\
-         <svg role=\"img\" aria-label=\"{}: {}\" viewBox=\"0 0 {} {}\" preserveAspectRatio=\"none\">{}</svg>\
-         <p class=\"axis quiet\"><span>{} ago</span><span>now</span></p><p class=\"quiet\">{}</p></figure>",
+         <div class=\"plot\"><p class=\"scale quiet\" aria-hidden=\"true\">{}</p>\
+         <svg role=\"img\" aria-label=\"{}: {}\" viewBox=\"0 0 {} {}\" preserveAspectRatio=\"none\">\
+         <path class=\"grid\" d=\"{}\"/>{}</svg>\
+         <p class=\"axis quiet\"><span>{} ago</span><span>now</span></p></div><p class=\"quiet\">{}</p></figure>",
         title,
         when,
+        labels.into_iter().collect::<Html>(),
         title,
         sentence,
         WIDTH,
         HEIGHT,
-        drawing,
-        since,
+        grid,
+        plot.shapes,
+        plot.since,
         sentence
     )
 }
 
-/// Anything above 0 is visible.
-fn height(value: i64, most: i64) -> i64 {
-    ((value as f64 / most.max(1) as f64 * (HEIGHT - 2) as f64).ceil()) as i64
-}
-
-/// A line with a shaded area through points of time and value, and how far back it goes. Each run is drawn separately.
-fn line<'a>(runs: impl Iterator<Item = &'a [(i64, f64)]> + Clone, now: i64) -> (Html, String) {
+/// A line with a shaded area through points of time and value. Each run is drawn separately.
+fn line<'a>(runs: impl Iterator<Item = &'a [(i64, f64)]> + Clone, now: i64) -> Plot {
     let points = runs.clone().flatten();
     let oldest = points.clone().map(|(at, _)| *at).min().unwrap_or(now);
     let span = ((now - oldest + SPAN_MIN_MS - 1) / SPAN_MIN_MS * SPAN_MIN_MS).clamp(SPAN_MIN_MS, HOUR_MS);
-    let most = points.map(|(_, value)| *value).fold(f64::MIN_POSITIVE, f64::max);
+    let scale = Scale::up_to(points.map(|(_, value)| *value).fold(0.0, f64::max));
     let x = |at: i64| (WIDTH - (now - at) * WIDTH / span).clamp(0, WIDTH);
     let (mut outline, mut area) = (String::new(), String::new());
     for run in runs {
         let (Some((first, _)), Some((last, _))) = (run.first(), run.last()) else { continue };
-        let y = |value: f64| (HEIGHT - 1) as f64 - value / most * (HEIGHT - 2) as f64;
+        let y = |value: f64| HEIGHT as f64 - scale.height(value);
         let points = run.iter().map(|(at, value)| format!("{} {:.1}", x(*at), y(*value))).collect::<Vec<_>>().join("L");
         outline += &format!("M{points}h0");
         area += &format!("M{} {HEIGHT}L{points}L{} {HEIGHT}z", x(*first), x(*last));
     }
-    (html!("<path class=\"area\" d=\"{}\"/><path d=\"{}\"/>", area, outline), format!("{} min", span / 60_000))
+    let shapes = html!("<path class=\"area\" d=\"{}\"/><path d=\"{}\"/>", area, outline);
+    Plot { shapes, scale, since: format!("{} min", span / 60_000) }
 }
 
 /// The records per second of all topics, from this user's snapshots.
@@ -84,8 +112,8 @@ pub(super) fn throughput(state: &State, cached: &CachedSnapshot) -> Html {
     };
     let peak = runs.iter().flatten().map(|(_, rate)| *rate).reduce(f64::max);
     let sentence = current + &peak.map(|peak| format!(" Peak: {}.", rate(peak))).unwrap_or_default();
-    let (drawing, since) = line(runs.iter().map(Vec::as_slice), cached.report.snapshot.taken_at.0);
-    chart("Throughput", html!("records produced per second, without internal topics"), &sentence, drawing, &since)
+    let plot = line(runs.iter().map(Vec::as_slice), cached.report.snapshot.taken_at.0);
+    chart("Throughput", html!("records produced per second, without internal topics"), &sentence, plot)
 }
 
 /// A value's share of the largest in its column. The number beside it says the same.
@@ -107,9 +135,11 @@ pub(super) async fn written(state: &State, admin: &Admin, topic: &TopicDescripti
         return unknown("The number of records produced is unknown because some leaders have not responded yet.");
     };
     let (most, width) = (counts.iter().map(|count| count.known).max().unwrap_or(0), WIDTH / BARS);
+    let scale = Scale::up_to(most as f64);
     let bars =
         (0..).zip(&counts).filter(|(_, count)| count.is_whole || count.known > 0).map(|(at, count): (i64, _)| {
-            let height = height(count.known, most).max(1);
+            // Even the smallest count must be visible.
+            let height = (scale.height(count.known as f64).ceil() as i64).max(1);
             html!(
                 "<rect class=\"{}\" x=\"{}\" y=\"{}\" width=\"{}\" height=\"{}\"><title>{}</title></rect>",
                 if count.known == 0 {
@@ -140,8 +170,9 @@ pub(super) async fn written(state: &State, admin: &Admin, topic: &TopicDescripti
     };
     sentence.push_str(if is_whole { "" } else { " Deleted records are not counted." });
     let to = link("/console/topic", &[("name", &topic.topic.name), ("last", other)]);
-    let when = html!("in the last {} · <a href=\"{}\">last {}</a>", span, to, other);
-    chart("Records produced", when, &sentence, bars.collect(), if is_day { "24 h" } else { "1 h" })
+    let when = html!("per {} in the last {} · <a href=\"{}\">last {}</a>", step, span, to, other);
+    let since = if is_day { "24 h" } else { "1 h" }.to_owned();
+    chart("Records produced", when, &sentence, Plot { shapes: bars.collect(), scale, since })
 }
 
 /// The unread records of a group, from the snapshots of these logins, and as they are `now`.
@@ -168,6 +199,5 @@ pub(super) fn unread(states: &[&State], group: &str, now: Option<Total>) -> Html
     let when = if time - points[0].0 > HOUR_MS - GAP_MS { html!("in the last hour") } else { when };
     let points = points.into_iter().map(|(at, count)| (at, count as f64)).collect::<Vec<_>>();
     let runs = points.chunk_by(|a, b| b.0 - a.0 <= GAP_MS).collect::<Vec<_>>();
-    let (drawing, since) = line(runs.into_iter(), time);
-    chart("Consumer lag", when, &sentence, drawing, &since)
+    chart("Consumer lag", when, &sentence, line(runs.into_iter(), time))
 }
