@@ -126,7 +126,9 @@ fn label(bytes: &[u8]) -> Result<Option<Label>, Unreadable> {
                 (2, Field::Varint(truth)) => Some((truth != 0).to_string()),
                 (3, Field::Varint(number)) => Some(number.cast_signed().to_string()),
                 (4, Field::Fixed64(bits)) => Some(f64::from_bits(bits).to_string()),
-                _ => None,
+                // Arrays, maps, bytes and indexes into a string table.
+                (5..=8, _) => None,
+                _ => return Ok(()),
             };
             Ok(())
         })
@@ -158,6 +160,33 @@ fn point(name: Option<&str>, is_counter: bool, bytes: &[u8]) -> Result<Option<Po
     Ok(both.map(|(name, value)| Point { name: name.into(), labels: labels.into(), value, is_counter }))
 }
 
+/// The fields of a `Metric` that can hold its points.
+const GAUGE: u64 = 5;
+const SUM: u64 = 7;
+const HISTOGRAMS_AND_SUMMARY: [u64; 3] = [9, 10, 11];
+
+/// Calls `see` with the number and the parts of the field that holds the points of a `Metric`. The fields form a
+/// `oneof`, so a part is merged with the preceding ones of the same field, and replaces those of another.
+fn data<'a>(metric: &'a [u8], mut see: impl FnMut(u64, &'a [u8]) -> Result<(), Unreadable>) -> Result<(), Unreadable> {
+    let is_data = |number| [GAUGE, SUM].contains(&number) || HISTOGRAMS_AND_SUMMARY.contains(&number);
+    let (mut last, mut count, mut replaced) = (0, 0_usize, 0);
+    fields(metric, |number, field| {
+        if is_data(number) && matches!(field, Field::Bytes(_)) {
+            replaced = if number == last { replaced } else { count };
+            (last, count) = (number, count + 1);
+        }
+        Ok(())
+    })?;
+    count = 0;
+    fields(metric, |number, field| match field {
+        Field::Bytes(part) if is_data(number) => {
+            count += 1;
+            if count > replaced { see(number, part) } else { Ok(()) }
+        }
+        _ => Ok(()),
+    })
+}
+
 /// The points of a push whose names begin with one of `prefixes`, sorted and each once, and how many others it has.
 ///
 /// # Errors
@@ -170,28 +199,27 @@ pub fn read(bytes: &[u8], prefixes: &[String]) -> Result<(Vec<Point>, usize), Un
         let is_of_client = |name: &str| OF_CLIENTS.iter().any(|prefix| name.starts_with(prefix));
         let name = is_wanted.then(|| name_of(name)).flatten();
         let name = name.map(|name| if is_of_client(&name) { name } else { format!("client_{name}").into() });
-        fields(metric, |number, field| match (number, field) {
-            (5 | 7, Field::Bytes(data)) => {
-                let (mut is_total, mut grows) = (false, false);
-                fields(data, |number, field| {
-                    is_total |= matches!((number, field), (2, Field::Varint(2)));
-                    grows |= matches!((number, field), (3, Field::Varint(1..)));
-                    Ok(())
-                })?;
-                each(data, 1, |bytes| {
-                    match point(name.as_deref().filter(|_| points.len() < POINTS_MAX), is_total && grows, bytes)? {
-                        Some(point) => points.push(point),
-                        None => dropped += 1,
-                    }
-                    Ok(())
-                })
-            }
-            // Histograms and summaries.
-            (9..=11, Field::Bytes(data)) => each(data, 1, |_| {
-                dropped += 1;
+        let (mut is_total, mut grows) = (false, false);
+        data(metric, |kind, part| {
+            fields(part, |number, field| {
+                match (kind, number, field) {
+                    (SUM, 2, Field::Varint(temporality)) => is_total = temporality == 2,
+                    (SUM, 3, Field::Varint(is_monotonic)) => grows = is_monotonic != 0,
+                    _ => {}
+                }
                 Ok(())
-            }),
-            _ => Ok(()),
+            })
+        })?;
+        data(metric, |kind, part| {
+            each(part, 1, |bytes| {
+                let name = name.as_deref().filter(|_| points.len() < POINTS_MAX);
+                let point = if matches!(kind, GAUGE | SUM) { point(name, is_total && grows, bytes)? } else { None };
+                match point {
+                    Some(point) => points.push(point),
+                    None => dropped += 1,
+                }
+                Ok(())
+            })
         })
     };
     each(bytes, 1, |resource| each(resource, 2, |scope| each(scope, 2, &mut metric)))?;
