@@ -46,7 +46,7 @@ enum Encoding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Quoting {
     Start,
-    /// After nothing but spaces. A quote here does not open a quoted field.
+    /// After nothing but spaces and tabs. A quote here does not open a quoted field.
     Spaces,
     Unquoted,
     Open,
@@ -62,7 +62,7 @@ impl Quoting {
             (Self::Open, _) | (Self::Start | Self::Closed, b'"') => Self::Open,
             _ if matches!(byte, b'\r' | b'\n') || delimiters.contains(&byte) => Self::Start,
             (Self::Closed, _) => Self::TextAfterQuote,
-            (Self::Start | Self::Spaces, b' ') => Self::Spaces,
+            (Self::Start | Self::Spaces, b' ' | b'\t') => Self::Spaces,
             _ => Self::Unquoted,
         }
     }
@@ -240,8 +240,8 @@ impl<R: BufRead> CsvRows<R> {
                     if quoting == Quoting::TextAfterQuote {
                         let column = cells.len() + 1;
                         return Err(self.error(&format!(
-                            "text follows the closing quote in column {column}; check for an unclosed quote, and \
-                             double any quote inside a quoted field"
+                            "text follows the closing quote in column {column}; check the delimiter, look for an \
+                             unclosed quote, and double any quote inside a quoted field"
                         )));
                     }
                 }
