@@ -80,3 +80,40 @@ fn forms_that_are_probably_misread_cause_one_warning() {
     assert_eq!(warnings("csv --delimiter ,", "id|name\n1|lamp\n"), "");
     assert_eq!(warnings("csv", "id,a|b\n5 \"disk,\" \"\"quoted\"\"\"\n"), "");
 }
+
+#[test]
+fn a_number_is_a_time_only_if_it_is_a_unix_timestamp_in_the_unit_of_the_field() {
+    let node = Node::start();
+    let optional = |kind, logical| json!(["null", { "type": kind, "logicalType": logical }]);
+    let schema = json!({ "type": "record", "name": "Event", "fields": [
+        { "name": "day", "type": optional("int", "date") },
+        { "name": "time", "type": optional("int", "time-millis") },
+        { "name": "ms", "type": optional("long", "timestamp-millis") },
+        { "name": "us", "type": optional("long", "local-timestamp-micros") },
+    ]});
+    add_schema(&node, "events", "avro", &schema.to_string());
+    let header = "day,time,ms,us\n";
+    let rows = " 2027-01-31, 14:30:00,1800000000000,1800000000000000\n , , 2027-01-15T08:00:00Z, \n";
+    let expected = [
+        r#"{"day":"2027-01-31","time":"14:30:00","ms":"2027-01-15T08:00:00Z","us":"2027-01-15T08:00:00"}"#,
+        r#"{"day":null,"time":null,"ms":"2027-01-15T08:00:00Z","us":null}"#,
+    ];
+    assert_eq!(import(&node, "events", &format!("{header}{rows}")).lines().collect::<Vec<_>>(), expected);
+    for row in ["20270131,,,", ",1430,,", ",,20270131,", ",,1800000000,", ",,20270131100000,", ",,,1800000000000"] {
+        let (code, _, error) = outcome(&node, "produce events --input csv --schema latest", &format!("{header}{row}"));
+        assert!(code == 1 && error.contains(row.trim_matches(',')), "{row}: {error}");
+    }
+}
+
+#[test]
+fn a_column_without_a_single_declared_type_is_converted_if_its_text_is_rejected() {
+    let node = Node::start();
+    let union = json!({ "type": "record", "name": "R", "fields": [{ "name": "aB", "type": ["int", "boolean"] }] });
+    let map = json!({ "type": "object", "additionalProperties": { "type": ["integer", "boolean"] } });
+    for (format, schema) in [("avro", union), ("json", map)] {
+        add_schema(&node, format, format, &schema.to_string());
+        assert_eq!(import(&node, format, "aB\n1\nTRUE\n"), "{\"aB\":1}\n{\"aB\":true}\n");
+    }
+    add_schema(&node, "proto", "protobuf", r#"syntax = "proto3"; message R { bool is_paid = 1; }"#);
+    assert_eq!(import(&node, "proto", "isPaid\nTRUE\n"), "{\"is_paid\":true}\n");
+}

@@ -28,9 +28,17 @@ struct Field {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    Boolean,
-    Number,
-    Other,
+    /// Numbers and booleans.
+    Literal,
+    /// A date, time or timestamp. A number such as 20270131 or 1430 is rarely the count of days or milliseconds that
+    /// the encoder takes it for, so only a Unix timestamp with the usual digits for the field's unit is converted.
+    Temporal {
+        unix_digits: Option<usize>,
+    },
+    Text,
+    /// The shape has no single type for the column. The encoder decides between `Text` and `Literal` at the first cell
+    /// that could be either.
+    Undecided,
 }
 
 /// What an empty cell becomes, in order of preference.
@@ -41,70 +49,54 @@ enum Empty {
     Absent,
 }
 
-fn bare(shape: Shape) -> Shape {
-    match shape {
-        Shape::Annotated(inner, _) => bare(*inner),
-        shape => shape,
-    }
-}
-
 impl TypedRows {
-    /// Returns `None` unless the schema describes an object with named fields.
+    /// Returns `None` unless the encoder reads plain JSON.
     pub(super) fn new(encoder: Encoder) -> Option<Self> {
-        let Shape::Record(fields) = bare(encoder.shape()?) else { return None };
-        let fields = fields.into_iter().map(|field| {
-            let kind = match bare(field.shape) {
-                Shape::Bool => Kind::Boolean,
-                Shape::Int | Shape::Long | Shape::UnsignedLong | Shape::Float | Shape::Double => Kind::Number,
-                // Dates are left out, because 20270131 would be read as a count of days.
-                Shape::Decimal { .. } | Shape::Time | Shape::Timestamp { .. } => Kind::Number,
-                _ => Kind::Other,
-            };
-            (field.name, Field { kind, empty: Empty::Text, is_settled: !field.is_optional })
+        let fields = fields_of(encoder.shape()?).into_iter().map(|field| {
+            (field.name, Field { kind: Kind::of(&field.shape), empty: Empty::Text, is_settled: !field.is_optional })
         });
         Some(Self { encoder, fields: fields.collect() })
     }
 
     /// The JSON object for a row of column names and cells.
     pub(super) fn object(&mut self, row: &[(&str, &str)]) -> String {
+        for (name, _) in row {
+            if !self.fields.contains_key(*name) {
+                let undeclared = Field { kind: Kind::Undecided, empty: Empty::Text, is_settled: true };
+                self.fields.insert((*name).to_owned(), undeclared);
+            }
+        }
         loop {
             let object = self.write(row);
-            let is_open = |name: &&str| self.fields.get(*name).is_some_and(|field| !field.is_settled);
-            let empty = row.iter().filter(|(_, cell)| cell.is_empty()).map(|(name, _)| *name);
-            let open = empty.filter(is_open).collect::<Vec<_>>();
+            let open = row.iter().filter(|(name, cell)| self.fields[*name].is_open(cell)).collect::<Vec<_>>();
             if open.is_empty() {
                 return object;
             }
             let mut record = NewRecord { value: Some(object.clone().into_bytes()), ..NewRecord::default() };
             let Err(unfit) = self.encoder.encode(&mut record) else {
-                for name in open {
-                    if let Some(field) = self.fields.get_mut(name) {
-                        field.is_settled = true;
-                    }
-                }
+                open.into_iter().for_each(|(name, cell)| self.field(name).accepted(cell));
                 return object;
             };
             // The import reports any other mismatch, with the line number.
-            let rejected = self.fields.get_mut(unfit.path.as_str()).filter(|_| open.contains(&unfit.path.as_str()));
-            let Some(field) = rejected else { return object };
-            match field.empty {
-                Empty::Text => field.empty = Empty::Null,
-                Empty::Null | Empty::Absent => (field.empty, field.is_settled) = (Empty::Absent, true),
-            }
+            let Some((name, cell)) = open.into_iter().find(|(name, _)| *name == unfit.path) else { return object };
+            self.field(name).rejected(cell);
         }
+    }
+
+    fn field(&mut self, name: &str) -> &mut Field {
+        self.fields.get_mut(name).expect("every column has a field")
     }
 
     fn write(&self, row: &[(&str, &str)]) -> String {
         let mut object = String::from("{");
         for &(name, cell) in row {
-            let literal = match self.fields.get(name) {
-                Some(field) if cell.is_empty() => match field.empty {
-                    Empty::Text => None,
-                    Empty::Null => Some("null"),
-                    Empty::Absent => continue,
-                },
-                Some(field) => field.kind.literal(cell.trim_ascii()),
-                None => None,
+            let field = &self.fields[name];
+            let cell = field.kind.trim(cell);
+            let literal = match field.empty {
+                _ if !cell.is_empty() => field.kind.literal(cell),
+                Empty::Text => None,
+                Empty::Null => Some("null"),
+                Empty::Absent => continue,
             };
             if object.len() > 1 {
                 object.push(',');
@@ -120,16 +112,78 @@ impl TypedRows {
     }
 }
 
+fn fields_of(shape: Shape) -> Vec<schema::Field> {
+    match shape {
+        Shape::Annotated(inner, _) => fields_of(*inner),
+        Shape::Record(fields) => fields,
+        _ => Vec::new(),
+    }
+}
+
+impl Field {
+    /// Whether the encoder has yet to decide what such a cell becomes.
+    fn is_open(&self, cell: &str) -> bool {
+        match self.kind.trim(cell) {
+            "" => !self.is_settled,
+            cell => self.kind == Kind::Undecided && Kind::Literal.literal(cell.trim_ascii()).is_some(),
+        }
+    }
+
+    fn accepted(&mut self, cell: &str) {
+        match self.kind.trim(cell) {
+            "" => self.is_settled = true,
+            _ => self.kind = Kind::Text,
+        }
+    }
+
+    fn rejected(&mut self, cell: &str) {
+        match (self.kind.trim(cell), self.empty) {
+            ("", Empty::Text) => self.empty = Empty::Null,
+            ("", Empty::Null | Empty::Absent) => (self.empty, self.is_settled) = (Empty::Absent, true),
+            _ => self.kind = Kind::Literal,
+        }
+    }
+}
+
 impl Kind {
-    /// The JSON for a cell that is a value of this kind. A number keeps its digits, so nothing is rounded.
-    fn literal(self, cell: &str) -> Option<&str> {
-        match self {
-            Self::Boolean => ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word)),
-            // The first character keeps the parser from building a tree for a large cell.
-            Self::Number if cell.starts_with(|first: char| first == '-' || first.is_ascii_digit()) => {
-                matches!(Node::parse(cell), Ok(Node { value: Json::Number(_), .. })).then_some(cell)
+    fn of(shape: &Shape) -> Self {
+        match shape {
+            Shape::Annotated(inner, annotation) if matches!(**inner, Shape::Timestamp { .. }) => {
+                let units = [("-millis", 13), ("-micros", 16), ("-nanos", 19)];
+                let unit = units.iter().find(|(unit, _)| annotation.names.iter().any(|name| name.ends_with(unit)));
+                Self::Temporal { unix_digits: unit.map(|(_, digits)| *digits) }
             }
-            Self::Number | Self::Other => None,
+            Shape::Annotated(inner, _) => Self::of(inner),
+            Shape::Bool | Shape::Int | Shape::Long | Shape::UnsignedLong => Self::Literal,
+            Shape::Float | Shape::Double | Shape::Decimal { .. } => Self::Literal,
+            Shape::Date | Shape::Time | Shape::Timestamp { .. } => Self::Temporal { unix_digits: None },
+            Shape::Any => Self::Undecided,
+            _ => Self::Text,
+        }
+    }
+
+    /// Spaces around a cell matter only in text.
+    fn trim(self, cell: &str) -> &str {
+        match self {
+            Self::Literal | Self::Temporal { .. } => cell.trim_ascii(),
+            Self::Text | Self::Undecided => cell,
+        }
+    }
+
+    /// The JSON for a cell that is not to become a string. A number keeps its digits, so nothing is rounded.
+    fn literal(self, cell: &str) -> Option<&str> {
+        // The first character keeps the parser from building a tree for a large cell.
+        let is_number = || {
+            cell.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+                && matches!(Node::parse(cell), Ok(Node { value: Json::Number(_), .. }))
+        };
+        match self {
+            Self::Literal if is_number() => Some(cell),
+            Self::Literal => ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word)),
+            Self::Temporal { unix_digits } if unix_digits == Some(cell.len()) => {
+                (cell.bytes().all(|byte| byte.is_ascii_digit()) && is_number()).then_some(cell)
+            }
+            Self::Temporal { .. } | Self::Text | Self::Undecided => None,
         }
     }
 }
