@@ -2,7 +2,7 @@
 
 use client::{escape, search::fold_case};
 use regex_automata::{nfa::thompson::pikevm::PikeVM, util::syntax};
-use security::pattern::Pattern as JavaRegex;
+use security::pattern::{Exhausted, Pattern as JavaRegex};
 use tools_common::Usage;
 
 /// A text in which `*` stands for any text. It must match the whole name.
@@ -43,13 +43,7 @@ pub struct Pattern(Matcher);
 enum Matcher {
     Glob(Glob),
     Regex(PikeVM),
-    Java {
-        text: String,
-        regex: JavaRegex,
-        /// `regex` with a last alternative that matches everything. A search that exceeds its step limit looks like a
-        /// mismatch, and that is the only way for this one to fail.
-        or_anything: JavaRegex,
-    },
+    Java { text: String, regex: JavaRegex },
 }
 
 impl From<Glob> for Pattern {
@@ -74,9 +68,7 @@ impl Pattern {
         let invalid =
             |why| Usage(format!("'{text}' is not a valid regular expression, such as orders.* or .*-events: {why}"));
         let regex = JavaRegex::new(text).map_err(invalid)?;
-        // `\Q\E` and the newline end a quotation or a comment that `text` leaves open.
-        let or_anything = JavaRegex::new(&format!("{text}\\Q\\E\n|(?s:.*)")).map_err(invalid)?;
-        Ok(Self(Matcher::Java { text: text.to_owned(), regex, or_anything }))
+        Ok(Self(Matcher::Java { text: text.to_owned(), regex }))
     }
 
     /// # Errors
@@ -85,12 +77,10 @@ impl Pattern {
         match &self.0 {
             Matcher::Glob(glob) => Ok(glob.matches(name)),
             Matcher::Regex(regex) => Ok(regex.is_match(&mut regex.create_cache(), name)),
-            Matcher::Java { regex, .. } if regex.matches(name) => Ok(true),
-            Matcher::Java { or_anything, .. } if or_anything.matches(name) => Ok(false),
-            Matcher::Java { text, .. } => Err(Usage(format!(
-                "the regular expression '{text}' takes too long to match '{}'; simplify it",
-                escape::controls(name)
-            ))),
+            Matcher::Java { text, regex } => regex.matches(name).map_err(|Exhausted| {
+                let name = escape::controls(name);
+                Usage(format!("the regular expression '{text}' takes too long to match '{name}'; simplify it"))
+            }),
         }
     }
 }

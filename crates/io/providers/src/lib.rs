@@ -256,7 +256,7 @@ fn list(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn variable(allowed: Option<&Pattern>, name: &str) -> Result<String, Problem> {
-    if allowed.is_some_and(|pattern| !pattern.matches(name)) {
+    if allowed.is_some_and(|pattern| pattern.matches(name) != Ok(true)) {
         return Err(Problem::NotAllowed("allowlist.pattern"));
     }
     let value = std::env::var_os(name).ok_or_else(|| Problem::NoVariable(name.to_owned()))?;

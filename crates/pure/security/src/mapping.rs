@@ -11,7 +11,7 @@
 
 use std::fmt;
 
-use crate::pattern::{Pattern, TooSlow};
+use crate::pattern::{Exhausted, Pattern, captured};
 
 /// The rules of a node.
 #[derive(Clone, Default)]
@@ -138,7 +138,7 @@ impl Substitution {
     }
 
     /// Replaces all matches, or the first.
-    pub(crate) fn apply(&self, text: &str, is_for_all: bool) -> Result<String, TooSlow> {
+    pub(crate) fn apply(&self, text: &str, is_for_all: bool) -> Result<String, Exhausted> {
         let (mut search, mut result, mut from, mut at) = (self.pattern.search(text), String::new(), 0, 0);
         // Java replaces each match, also the empty one that `.*` finds at the end.
         while let Some(found) = search.find(at)? {
@@ -146,7 +146,8 @@ impl Substitution {
             for piece in &self.replacement {
                 match piece {
                     Piece::Literal(c) => result.push(*c),
-                    Piece::Group(group) => result.push_str(search.group(*group).unwrap_or_default()),
+                    Piece::Group(0) => result.push_str(&text[found.clone()]),
+                    Piece::Group(group) => result.push_str(captured(&search, *group).unwrap_or_default()),
                 }
             }
             (from, at) = (found.end, found.end + usize::from(found.is_empty()));
@@ -159,9 +160,9 @@ impl Substitution {
 }
 
 impl Rule {
-    fn apply(&self, subject: &str) -> Result<Option<String>, TooSlow> {
+    fn apply(&self, subject: &str) -> Result<Option<String>, Exhausted> {
         let Self::Replace(substitution, case) = self else { return Ok(Some(subject.to_owned())) };
-        if !substitution.pattern.search(subject).matches_all()? {
+        if !substitution.pattern.matches(subject)? {
             return Ok(None);
         }
         let name = substitution.apply(subject, true)?;

@@ -55,6 +55,7 @@ impl Subscription {
     /// Whether it is for a client with these values of the [`SELECTORS`].
     #[must_use]
     pub fn matches(&self, client: &[String; 6]) -> bool {
-        self.patterns.iter().all(|one| one.as_ref().is_some_and(|(at, pattern)| pattern.matches(&client[*at])))
+        let matches = |(at, pattern): &(usize, Pattern)| pattern.matches(&client[*at]) == Ok(true);
+        self.patterns.iter().all(|one| one.as_ref().is_some_and(matches))
     }
 }

@@ -115,7 +115,7 @@ impl TopicRules {
     /// A new topic cannot have this name.
     pub fn check_name(&self, topic: &str) -> Result<(), Violation> {
         match &self.pattern {
-            Some((pattern, text)) if !Self::is_exempt(topic) && !pattern.matches(topic) => {
+            Some((pattern, text)) if !Self::is_exempt(topic) && pattern.matches(topic) != Ok(true) => {
                 Err(Violation(format!("The name does not match {NAME_PATTERN}, which is '{text}'.")))
             }
             _ => Ok(()),

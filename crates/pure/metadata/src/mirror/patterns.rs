@@ -30,7 +30,7 @@ impl Expression {
 
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
-        self.pattern.matches(name)
+        self.pattern.matches(name) == Ok(true)
     }
 
     /// Products keep their private state in topics that start with `__`, so `.*` does not select those.

@@ -17,7 +17,7 @@ use std::fmt;
 
 use crate::{
     mapping::Substitution,
-    pattern::{Pattern, TooSlow},
+    pattern::{Exhausted, Pattern},
     settings::{SettingError, wrong},
 };
 
@@ -91,9 +91,9 @@ impl Rule {
     }
 
     /// `parts` begins with the realm.
-    fn apply(&self, parts: &[&str]) -> Result<Option<String>, TooSlow> {
+    fn apply(&self, parts: &[&str]) -> Result<Option<String>, Exhausted> {
         let Some(text) = fill(&self.format, parts).filter(|_| parts.len() == self.count + 1) else { return Ok(None) };
-        if !self.pattern.as_ref().map_or(Ok(true), |pattern| pattern.search(&text).matches_all())? {
+        if !self.pattern.as_ref().map_or(Ok(true), |pattern| pattern.matches(&text))? {
             return Ok(None);
         }
         Ok(Some((self.case)(&match &self.substitution {
@@ -133,7 +133,7 @@ impl Rules {
             Some(Ok(user)) => {
                 Err(format!("{CONFIG} maps {principal} to \"{user}\", but a user name cannot contain / or @"))
             }
-            Some(Err(TooSlow)) => Err(format!("a pattern in {CONFIG} took too long to match {principal}")),
+            Some(Err(Exhausted)) => Err(format!("a pattern in {CONFIG} took too long to match {principal}")),
             None => Err(format!("no rule in {CONFIG} matches {principal}; the default realm is \"{default_realm}\"")),
         }
     }

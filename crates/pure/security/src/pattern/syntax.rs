@@ -5,31 +5,7 @@
 
 use std::fmt::Write as _;
 
-/// A group that the library does not have. Its name begins with one of [`SPECIALS`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Special {
-    Ahead,
-    NotAhead,
-    Behind,
-    NotBehind,
-    Atomic,
-}
-
-/// Each special group, how Java opens it, and the first letter of its name.
-const SPECIALS: [(Special, &str, char); 5] = [
-    (Special::Ahead, "?=", 'a'),
-    (Special::NotAhead, "?!", 'A'),
-    (Special::Behind, "?<=", 'b'),
-    (Special::NotBehind, "?<!", 'B'),
-    (Special::Atomic, "?>", 't'),
-];
-
-impl Special {
-    /// What the group with this name is.
-    pub(super) fn of(name: &str) -> Option<Self> {
-        SPECIALS.iter().find(|(.., letter)| name.starts_with(*letter)).map(|(special, ..)| *special)
-    }
-}
+use lookaround::Special;
 
 /// The name of the group to which Java gives this number.
 pub(super) fn group_name(number: usize) -> String {
@@ -128,7 +104,7 @@ impl<'a> Translator<'a> {
     /// The opening of a special group.
     fn special(&mut self, special: Special) -> String {
         self.special_count += 1;
-        format!("(?P<{}{}>", SPECIALS[special as usize].2, self.special_count)
+        special.opening(self.special_count)
     }
 
     fn pattern(&mut self) -> Result<(), String> {
@@ -193,7 +169,7 @@ impl<'a> Translator<'a> {
 
     /// Reads what follows a `(`. `None` if that only sets flags.
     fn opening(&mut self) -> Result<Option<String>, String> {
-        if let Some((special, ..)) = SPECIALS.into_iter().find(|(_, opening, _)| self.eat(opening)) {
+        if let Some(special) = Special::ALL.into_iter().find(|special| self.eat(special.marker())) {
             return Ok(Some(self.special(special)));
         }
         let name = if self.eat("?<") || self.eat("?P<") { Some(self.until('>')?.to_owned()) } else { None };
