@@ -54,7 +54,7 @@ impl StartPlan {
         let patterns = patterns.unwrap_or(own);
         let all = admin.topics(None).await?;
         let names = all.iter().map(|topic| &topic.name);
-        let names = names.filter(|name| patterns.selects_topic(name) && !exclude.matches(name));
+        let names = names.filter(|name| patterns.selects_topic(name) && !exclude.may_match(name));
         let (mut topics, mut started, mut orphans) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, membership) in memberships(admin, names).await? {
             match membership?.filter(|it| it.is_read_only() || it.is_orphan && it.name == name) {

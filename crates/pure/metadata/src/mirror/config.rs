@@ -184,7 +184,7 @@ impl MirrorConfig {
     /// Whether the patterns select a topic. A name that starts with `__` needs a pattern that does too.
     #[must_use]
     pub fn includes_topic(&self, topic: &str) -> bool {
-        self.topics_include.selects_topic(topic) && !self.topics_exclude.matches(topic)
+        self.topics_include.selects_topic(topic) && !self.topics_exclude.may_match(topic)
     }
 
     /// Whether the mirror is responsible for a topic name: it creates that topic, keeps clients from doing so, and

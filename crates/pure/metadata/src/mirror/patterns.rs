@@ -104,6 +104,12 @@ impl Patterns {
         self.iter().any(|expression| expression.matches(name))
     }
 
+    /// Like [`Self::matches`], but true if a search takes too many steps, so that an exclusion fails closed.
+    #[must_use]
+    pub fn may_match(&self, name: &str) -> bool {
+        self.iter().any(|expression| expression.pattern.matches(name) != Ok(false))
+    }
+
     /// See [`Expression::selects_topic`].
     #[must_use]
     pub fn selects_topic(&self, topic: &str) -> bool {
@@ -203,6 +209,13 @@ mod tests {
         assert_eq!(names.map(|name| list.matches(name)), [true, false, true, false, true, false, true]);
         assert!(!patterns(" ").matches(""));
         assert!(Patterns::new("a)|(b").is_err());
+    }
+
+    #[test]
+    fn an_exhausted_search_selects_nothing_and_excludes_the_name() {
+        let (list, name) = (patterns("(?:(?=(?:(?=.*$).)*$).)*"), "a".repeat(249));
+        assert!(!list.matches(&name) && !list.selects_topic(&name) && list.may_match(&name));
+        assert!(!patterns("b").may_match(&name));
     }
 
     #[test]

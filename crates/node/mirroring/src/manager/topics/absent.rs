@@ -46,7 +46,7 @@ impl Probes {
             let has_match = |it: &Expression| names.iter().any(|name| it.selects_topic(name));
             expressions.extend(mirror.topics_include.iter().map(|it| (it.clone(), has_match(it))));
             let passed_over = names.iter().filter(|name| {
-                let is_matched = mirror.topics_include.matches(name) && !mirror.topics_exclude.matches(name);
+                let is_matched = mirror.topics_include.matches(name) && !mirror.topics_exclude.may_match(name);
                 is_matched && can_be_mirrored(name) && !selected.contains_key(&***name)
             });
             let detail = "only a pattern that starts with __ selects such a topic; add one, or exclude the topic";
