@@ -1,22 +1,50 @@
-//! Regular expressions in the syntax of ECMA-262. They run in linear time, so without lookaround and backreferences.
+//! Regular expressions in the syntax of ECMA-262, without backreferences.
+//!
+//! A pattern without lookaround runs in linear time. The others run by backtracking, which can reach its limits.
 
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicUsize, Ordering},
 };
 
-use budget::Lease;
+use budget::{Exceeded, Lease};
+use lookaround::{CompileError, Exhausted, Limits, Program};
 use regex_automata::nfa::thompson::{self, WhichCaptures, pikevm::PikeVM};
 
+mod syntax;
+
 /// The memory of one automaton, and of all that a schema has.
-const BYTES_MAX: usize = 2 << 20;
+const BYTES_MAX: usize = 8 << 20;
 const ALL_BYTES_MAX: usize = 32 << 20;
 
 /// The syntax tree takes this much for each byte of a pattern, and for each Unicode property or case-folded class.
 const SYNTAX_BYTES: usize = 2 << 10;
 const CLASS_BYTES: usize = 32 << 10;
 
-const SPACES: &str = r"\t-\r\x{feff}\x{2028}\x{2029}\p{Zs}";
+/// A linear search takes this much for each state of the automaton.
+const STATE_BYTES: usize = 48;
+
+/// Backtracking may take this much, and more for each byte of the text.
+const BACKTRACKING_BYTES_MIN: usize = 4 << 20;
+const BACKTRACKING_BYTES_PER_BYTE: usize = 64;
+
+/// How many steps of backtracking count as one unit of work.
+const STEPS_PER_WORK: usize = 4;
+
+/// Why it is not known whether a pattern matches. The text follows the pattern in a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Undecided {
+    #[error("is malformed or has unknown syntax")]
+    Malformed,
+    #[error("has a backreference, which is not supported")]
+    Backreference,
+    #[error("is too large; reduce its repetition counts, and limit the length with maxLength instead")]
+    TooLarge,
+    #[error("takes too many steps")]
+    Exhausted,
+    #[error("cannot be run: {0}")]
+    Memory(Exceeded),
+}
 
 /// The bytes that the patterns of a schema have used.
 pub(super) type Memory = Arc<AtomicUsize>;
@@ -24,8 +52,61 @@ pub(super) type Memory = Arc<AtomicUsize>;
 /// It is compiled when first used: a registry parses many schemas, and validates with few.
 pub(super) struct Pattern {
     pub(super) source: String,
-    machine: OnceLock<(Option<PikeVM>, Lease)>,
+    machine: OnceLock<(Result<Machine, Undecided>, Lease)>,
     memory: Memory,
+}
+
+enum Machine {
+    Linear(PikeVM),
+    Backtracking(Program),
+}
+
+impl Machine {
+    fn new(source: &str, bytes_max: usize) -> Result<Self, Undecided> {
+        let translated = syntax::translate(source)?;
+        if translated.has_lookaround {
+            return Program::new(&translated.text, bytes_max).map(Self::Backtracking).map_err(|error| match error {
+                CompileError::Syntax(_) => Undecided::Malformed,
+                CompileError::TooLarge => Undecided::TooLarge,
+            });
+        }
+        let config = thompson::Config::new().nfa_size_limit(Some(bytes_max)).which_captures(WhichCaptures::Implicit);
+        let machine = PikeVM::builder().thompson(config).build(&translated.text);
+        machine
+            .map(Self::Linear)
+            .map_err(|error| error.size_limit().map_or(Undecided::Malformed, |_| Undecided::TooLarge))
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Linear(machine) => machine.get_nfa().memory_usage(),
+            Self::Backtracking(program) => program.memory_usage(),
+        }
+    }
+
+    fn finds(&self, text: &str, work: &mut usize) -> Result<bool, Undecided> {
+        match self {
+            Self::Linear(machine) => {
+                let states = machine.get_nfa().states().len();
+                spend(work, (1 + text.len() / 16) * (1 + states / 64))?;
+                let _lease = budget::reserve(states * STATE_BYTES).map_err(Undecided::Memory)?;
+                Ok(machine.is_match(&mut machine.create_cache(), text))
+            }
+            Self::Backtracking(program) => {
+                let bytes = BACKTRACKING_BYTES_MIN + text.len() * BACKTRACKING_BYTES_PER_BYTE;
+                let _lease = budget::reserve(bytes).map_err(Undecided::Memory)?;
+                let mut search = program.search(text, Limits { steps: work.saturating_mul(STEPS_PER_WORK), bytes });
+                let found = search.find(0);
+                spend(work, search.steps() / STEPS_PER_WORK)?;
+                found.map(|found| found.is_some()).map_err(|Exhausted| Undecided::Exhausted)
+            }
+        }
+    }
+}
+
+fn spend(work: &mut usize, amount: usize) -> Result<(), Undecided> {
+    *work = work.saturating_sub(amount);
+    if *work == 0 { Err(Undecided::Exhausted) } else { Ok(()) }
 }
 
 impl Pattern {
@@ -34,35 +115,42 @@ impl Pattern {
     }
 
     /// A failed reservation is not remembered, because a later one may succeed.
-    fn machine(&self) -> Option<&PikeVM> {
-        if self.machine.get().is_none() {
-            let classes: usize = [r"\p", r"\P", "["].map(|start| self.source.matches(start).count()).iter().sum();
-            let mut lease =
-                budget::reserve(BYTES_MAX + self.source.len() * SYNTAX_BYTES + classes * CLASS_BYTES).ok()?;
-            let machine = self.compile();
-            lease.shrink_to(machine.as_ref().map_or(0, |machine| machine.get_nfa().memory_usage()));
-            _ = self.machine.set((machine, lease));
-        }
-        self.machine.get()?.0.as_ref()
+    fn machine(&self) -> Result<&Machine, Undecided> {
+        let (machine, _) = match self.machine.get() {
+            Some(compiled) => compiled,
+            None => {
+                let classes: usize = [r"\p", r"\P", "["].map(|start| self.source.matches(start).count()).iter().sum();
+                // The compiler holds its own form of the automaton until the final one is complete.
+                let bytes = 2 * BYTES_MAX + self.source.len() * SYNTAX_BYTES + classes * CLASS_BYTES;
+                let mut lease = budget::reserve(bytes).map_err(Undecided::Memory)?;
+                self.machine.get_or_init(|| {
+                    let machine = self.compile();
+                    lease.shrink_to(machine.as_ref().map_or(0, Machine::bytes));
+                    (machine, lease)
+                })
+            }
+        };
+        machine.as_ref().map_err(|undecided| *undecided)
     }
 
-    fn compile(&self) -> Option<PikeVM> {
-        let limit = ALL_BYTES_MAX.checked_sub(self.memory.load(Ordering::Relaxed))?.min(BYTES_MAX);
-        let config = thompson::Config::new().nfa_size_limit(Some(limit)).which_captures(WhichCaptures::Implicit);
-        let machine = PikeVM::builder().thompson(config).build(&translate(&self.source)?);
-        // One that is too large counts as well: finding that out took its time.
-        let bytes =
-            machine.as_ref().map_or_else(|error| error.size_limit().unwrap_or(0), |m| m.get_nfa().memory_usage());
+    fn compile(&self) -> Result<Machine, Undecided> {
+        let left = ALL_BYTES_MAX.checked_sub(self.memory.load(Ordering::Relaxed)).ok_or(Undecided::TooLarge)?;
+        let limit = left.min(BYTES_MAX);
+        let machine = Machine::new(&self.source, limit);
+        let bytes = match &machine {
+            Ok(machine) => machine.bytes(),
+            // It counts as well, because finding that out took time.
+            Err(Undecided::TooLarge) => limit,
+            Err(_) => 0,
+        };
         self.memory.fetch_add(bytes, Ordering::Relaxed);
-        machine.ok()
+        machine
     }
 
-    /// Whether it occurs in the text; `None` if it cannot be run, or `work` does not suffice.
-    pub(super) fn finds(&self, text: &str, work: &mut usize) -> Option<bool> {
-        *work = work.checked_sub(1)?;
-        let machine = self.machine()?;
-        *work = work.saturating_sub((1 + text.len() / 16) * (1 + machine.get_nfa().states().len() / 64));
-        (*work > 0).then(|| machine.is_match(&mut machine.create_cache(), text))
+    /// Whether it occurs in the text.
+    pub(super) fn finds(&self, text: &str, work: &mut usize) -> Result<bool, Undecided> {
+        spend(work, 1)?;
+        self.machine()?.finds(text, work)
     }
 
     /// Whether it is plain from their beginnings, such as `^x-` and `^y-`, that no text matches both.
@@ -81,114 +169,4 @@ impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
         self.source == other.source
     }
-}
-
-/// What an escape, or a part of a class, stands for.
-enum Atom {
-    Char(u32),
-    Class(String),
-}
-
-impl Atom {
-    fn written(self) -> String {
-        match self {
-            Self::Char(code) => format!(r"\x{{{code:x}}}"),
-            Self::Class(class) => class,
-        }
-    }
-}
-
-fn take(rest: &mut &str) -> Option<char> {
-    let first = rest.chars().next()?;
-    *rest = &rest[first.len_utf8()..];
-    Some(first)
-}
-
-fn skip(rest: &mut &str, prefix: &str) -> bool {
-    rest.strip_prefix(prefix).map(|after| *rest = after).is_some()
-}
-
-/// The same expression for `regex_automata`, where `\d`, `\w` and `\b` would know all of Unicode.
-fn translate(mut rest: &str) -> Option<String> {
-    let (rest, mut out) = (&mut rest, String::new());
-    while let Some(next) = take(rest) {
-        match next {
-            '\\' if skip(rest, "b") => out.push_str(r"(?-u:\b)"),
-            '\\' if skip(rest, "B") => out.push_str(r"(?-u:\B)"),
-            '\\' => out.push_str(&escape(rest)?.written()),
-            '[' => out.push_str(&class(rest)?),
-            '.' => out.push_str(r"[^\n\r\x{2028}\x{2029}]"),
-            '{' if !begins_with_count(rest) => out.push_str(r"\{"),
-            _ => out.push(next),
-        }
-    }
-    Some(out)
-}
-
-fn begins_with_count(rest: &str) -> bool {
-    let is_digit = |c: char| c.is_ascii_digit();
-    let after = rest.trim_start_matches(is_digit);
-    after.len() < rest.len() && after.strip_prefix(',').unwrap_or(after).trim_start_matches(is_digit).starts_with('}')
-}
-
-fn class(rest: &mut &str) -> Option<String> {
-    let atom = |rest: &mut &str| match take(rest)? {
-        '\\' => escape(rest),
-        other => Some(Atom::Char(other.into())),
-    };
-    // The inner class is empty. It makes `[]` and `[^]` legal.
-    let mut out = format!(r"[{}[^\x00-\x{{10ffff}}]", if skip(rest, "^") { "^" } else { "" });
-    while !skip(rest, "]") {
-        let first = atom(rest)?;
-        if !rest.starts_with("-]") && skip(rest, "-") {
-            let last = atom(rest)?;
-            let dash = if matches!((&first, &last), (Atom::Char(_), Atom::Char(_))) { "-" } else { r"\-" };
-            out.extend([&first.written(), dash, &last.written()]);
-        } else {
-            out.push_str(&first.written());
-        }
-    }
-    Some(out + "]")
-}
-
-fn hex(rest: &mut &str, length: usize) -> Option<u32> {
-    let (digits, after) = rest.split_at_checked(length)?;
-    *rest = after;
-    u32::from_str_radix(digits, 16).ok()
-}
-
-fn escape(rest: &mut &str) -> Option<Atom> {
-    let letter = take(rest)?;
-    let class = |members| Atom::Class(format!("[{}{members}]", if letter.is_uppercase() { "^" } else { "" }));
-    Some(match letter {
-        'd' | 'D' => class("0-9"),
-        'w' | 'W' => class("0-9A-Za-z_"),
-        's' | 'S' => class(SPACES),
-        'p' | 'P' => {
-            let (name, after) = rest.split_once('}')?;
-            *rest = after;
-            Atom::Class(format!(r"\{letter}{name}}}"))
-        }
-        '0' => Atom::Char(0),
-        'b' => Atom::Char(8),
-        't' => Atom::Char(9),
-        'n' => Atom::Char(10),
-        'v' => Atom::Char(11),
-        'f' => Atom::Char(12),
-        'r' => Atom::Char(13),
-        'c' => Atom::Char(u32::from(take(rest)?) % 32),
-        'x' => Atom::Char(hex(rest, 2)?),
-        'u' if skip(rest, "{") => {
-            let code = hex(rest, rest.find('}')?)?;
-            take(rest).map(|_| Atom::Char(code))?
-        }
-        'u' => match hex(rest, 4)? {
-            high @ 0xd800..0xdc00 if skip(rest, r"\u") => {
-                Atom::Char(0x10000 + ((high - 0xd800) << 10) + hex(rest, 4)?.checked_sub(0xdc00)?)
-            }
-            code => Atom::Char(code),
-        },
-        _ if letter.is_ascii_alphanumeric() => return None,
-        _ => Atom::Char(letter.into()),
-    })
 }

@@ -4,6 +4,7 @@ use crate::{Change, Direction, Format, Invalid, Policy, Schema, Unfit};
 
 mod compare;
 mod parse;
+mod patterns;
 mod size;
 mod soundness;
 mod validate;

@@ -233,11 +233,7 @@ impl<'a> Validator<'a> {
 
     fn finds(&mut self, pattern: &Pattern, text: &str) -> Checked<bool> {
         let found = pattern.finds(text, self.work);
-        self.spend(0)?;
-        found.ok_or_else(|| {
-            let source = excerpt(&pattern.source);
-            unknown(&format!("the pattern {source} is malformed, too large, or has lookaround or a backreference"))
-        })
+        found.map_err(|undecided| unknown(&format!("the pattern {} {undecided}", excerpt(&pattern.source))))
     }
 
     fn checks(&mut self, checks: &Checks, value: &Node) -> Checked {

@@ -98,7 +98,7 @@ impl Planner<'_, '_> {
         for object in &of.wide {
             let mut is_additional = !object.properties.contains_key(name);
             for (pattern, id) in &object.patterns {
-                let (applies, covers) = match (pattern.finds(name, &mut self.context.work), writer) {
+                let (applies, covers) = match (pattern.finds(name, &mut self.context.work).ok(), writer) {
                     (Some(found), _) => (found, found),
                     (None, Some(writer)) => (!writer.patterns.contains(&*pattern.source), false),
                     (None, None) => (false, true),
@@ -140,7 +140,7 @@ impl Planner<'_, '_> {
         let is_unwritten =
             is_readers && writes == Model::Open && self.is_lenient() && !written.required.contains(name) && {
                 let mut patterns = written.wide.iter().flat_map(|object| &object.patterns);
-                patterns.all(|(pattern, _)| pattern.finds(name, &mut self.context.work) == Some(false))
+                patterns.all(|(pattern, _)| pattern.finds(name, &mut self.context.work) == Ok(false))
             };
         if !is_readers && reads == Model::Closed && writes != Model::Closed && self.is_lenient() {
             return self.found(Finding::harmless(bad, what).of(name));

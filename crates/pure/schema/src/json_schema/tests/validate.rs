@@ -18,7 +18,7 @@ fn each_keyword_takes_one_value_and_refuses_another() {
         {'maxLength':1} | '😀' | 'ab' | expected at most 1 character, found 2
         {'enum':[{'a':1,'b':2},7]} | {'b':2.0,'a':1} | 8 | expected one of {"a":1,"b":2}, 7, found 8
         {'pattern':'^\\d[\\w-.]{2}$'} | '1-.' | '١ab' | expected a string that matches
-        {'not':{'type':'string','pattern':'(?=a)'}} | 1 | 'b' | cannot be checked: the pattern (?=a)
+        {'not':{'type':'string','pattern':'(?=a)'}} | 'b' | 'a' | expected a value that
         {'uniqueItems':true} | [1,'1',[1]] | [1,1.0] | [1]: repeats item 0
         {'items':{'required':['a']}} | [{'a':1}] | [{'a':1},{}] | [1].a: it is required, but missing
         {'items':[true],'additionalItems':false} | [1] | [1,2] | [1]: expected nothing
