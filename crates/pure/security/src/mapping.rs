@@ -300,6 +300,9 @@ mod tests {
             ("RULE:(?i)^cn=kafka$/x/", "CN=\u{212a}afka", None),
             ("RULE:(?iu)^cn=jörg$/x/", "CN=JÖRG", Some("x")),
             ("RULE:^CN=(.*)$/$1/", "CN=a\rb", None),
+            (r"RULE:^CN=a\r$\n/x/", "CN=a\r\n", None),
+            (r"RULE:^CN=\uD83D\uDE00$/x/", "CN=😀", Some("x")),
+            ("RULE:^CN=a{2}{3}$/$0/", "CN=aa", Some("CN=aa")),
         ] {
             assert_eq!(name(rule, subject).as_deref(), expected, "{rule}");
         }

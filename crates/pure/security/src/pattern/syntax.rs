@@ -127,6 +127,12 @@ impl<'a> Translator<'a> {
                     item = None;
                     "|".to_owned()
                 }
+                // Java takes a count without an item, as in `a{2}{3}`, to repeat the empty text.
+                '{' if before.is_none() => {
+                    let start = item.take().unwrap_or_default();
+                    self.out.push_str("(?:)");
+                    self.repetition(c, start)?
+                }
                 '*' | '+' | '?' | '{' => {
                     item = None;
                     self.repetition(c, before.ok_or_else(|| format!("a {c} has nothing to repeat"))?)?
@@ -135,10 +141,10 @@ impl<'a> Translator<'a> {
                 '.' => format!("[^{LINE_END}]"),
                 '^' if self.has('m') => {
                     let (behind, not_ahead) = (self.special(Special::Behind), self.special(Special::NotAhead));
-                    format!(r"(?:(?:\A|{behind}[{LINE_END}])){not_ahead}\z))")
+                    self.outside_crlf(&format!(r"(?:\A|{behind}[{LINE_END}])){not_ahead}\z)"))
                 }
                 '^' => r"\A".to_owned(),
-                '$' if self.has('m') => format!(r"{}[{LINE_END}]|\z)", self.special(Special::Ahead)),
+                '$' if self.has('m') => self.before(&format!(r"[{LINE_END}]|\z")),
                 '$' => self.last_line_end(),
                 '\\' if self.eat("Z") => self.last_line_end(),
                 '\\' if self.eat("b") => self.boundary([Special::NotAhead, Special::Ahead]),
@@ -164,7 +170,18 @@ impl<'a> Translator<'a> {
     }
 
     fn last_line_end(&mut self) -> String {
-        format!(r"{}(?:\r\n|[{LINE_END}])?\z)", self.special(Special::Ahead))
+        self.before(&format!(r"(?:\r\n|[{LINE_END}])?\z"))
+    }
+
+    /// An anchor that `line_end` follows.
+    fn before(&mut self, line_end: &str) -> String {
+        let ahead = self.special(Special::Ahead);
+        self.outside_crlf(&format!("{ahead}{line_end})"))
+    }
+
+    /// `\r\n` is one line ending, so no anchor matches in its middle.
+    fn outside_crlf(&mut self, anchor: &str) -> String {
+        format!(r"(?:{anchor}{}\n{}\r\n)))", self.special(Special::NotAhead), self.special(Special::Behind))
     }
 
     /// Reads what follows a `(`. `None` if that only sets flags.
@@ -273,14 +290,23 @@ impl<'a> Translator<'a> {
             'a' => Item::Char('\x07'),
             'e' => Item::Char('\x1b'),
             'x' | 'u' => {
-                let digits = if self.eat("{") { self.until('}')? } else { self.take(if c == 'x' { 2 } else { 4 }) };
-                let code = u32::from_str_radix(digits, 16).ok().and_then(char::from_u32);
-                Item::Char(code.ok_or_else(|| format!(r"\{c} requires a hexadecimal character code"))?)
+                Item::Char(self.code(c).ok_or_else(|| format!(r"\{c} requires a hexadecimal character code"))?)
             }
             '1'..='9' | 'k' => return Err(lacking("back references, which could take unlimited time")),
             c if c.is_ascii_alphanumeric() => return Err(lacking(&format!(r"\{c}"))),
             c => Item::Char(c),
         })
+    }
+
+    /// Reads what follows `\x` or `\u`. Two escapes that form a surrogate pair are one character.
+    fn code(&mut self, letter: char) -> Option<char> {
+        let digits = if self.eat("{") { self.until('}').ok()? } else { self.take(if letter == 'x' { 2 } else { 4 }) };
+        let code = u32::from_str_radix(digits, 16).ok()?;
+        if letter == 'u' && (0xd800..0xdc00).contains(&code) && self.eat(r"\u") {
+            let pair = [u16::try_from(code).ok()?, u16::from_str_radix(self.take(4), 16).ok()?];
+            return char::decode_utf16(pair).next()?.ok();
+        }
+        char::from_u32(code)
     }
 
     /// The next bytes; none if there are fewer.
