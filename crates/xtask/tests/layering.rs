@@ -52,6 +52,7 @@ const CRATES: &[(&str, &str)] = &[
     ("testing/fault-disk", "storage"),
     ("testing/testkit", ""),
     ("testing/conformance", "testkit"),
+    ("testing/differential", ""),
     ("testing/bench", "protocol replication testkit conformance"),
     ("build-info", ""),
     ("cli", "build-info protocol security tls storage metadata providers server schema node/ clients/"),

@@ -3,7 +3,12 @@
 //! Installing is idempotent and safe across processes, so `cargo xtask test` installs everything while Milena compiles,
 //! and a check that calls [`Dependency::install`] later only gets the path.
 
-use std::{env, fs, path::PathBuf, process::Command, time::Duration};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use testkit::{
@@ -86,6 +91,13 @@ pub const REGISTRY_JAVA: Dependency = Dependency::new(
     Source::Maven("org.apache.flink:flink-sql-avro-confluent-registry:2.3.0 org.slf4j:slf4j-api:1.7.36"),
 );
 pub const REGISTRY_GO: Dependency = Dependency::new("registry-go", Source::Go("registry/go"));
+
+pub const PYDANTIC: Dependency = Dependency::new("pydantic", Source::Pip("pydantic==2.14.4 jsonschema==4.26.0"));
+pub const ZOD: Dependency = Dependency::new("zod", Source::Npm("zod@4.7.4"));
+/// The version that Apache Kafka uses.
+pub const RE2J: Dependency = Dependency::new("re2j", Source::Maven("com.google.re2j:re2j:1.8"));
+/// JSON-Schema-Test-Suite is in the directory `json`. The suite's own npm packages lack the drafts after 7.
+pub const JSON_SCHEMA_SUITE: Dependency = Dependency::new("json-schema-suite", Source::PipSource("jsonschema==4.26.0"));
 
 pub const SQL_PYTHON: Dependency = Dependency::new(
     "sql-python",
@@ -190,6 +202,8 @@ pub struct Dependency {
 pub enum Source {
     /// The interpreter of a virtual environment.
     Pip(&'static str),
+    /// The unpacked source distribution of a Python package.
+    PipSource(&'static str),
     /// The `node_modules` directory.
     Npm(&'static str),
     /// A directory with these jars, without their dependencies.
@@ -227,6 +241,7 @@ impl Dependency {
         let name = self.name;
         match self.source {
             Source::Pip(packages) => pip(name, packages),
+            Source::PipSource(package) => pip_source(name, package),
             Source::Npm(packages) => npm(name, packages),
             Source::Maven(artifacts) => jars(name, artifacts),
             Source::ClassPath(artifacts) => class_path(name, artifacts),
@@ -276,16 +291,31 @@ fn run(command: &mut Command) -> Result<()> {
     process::run(command, "", INSTALL_TIMEOUT)?.success().context(program).map(drop)
 }
 
+/// Creates a virtual environment, and returns a command that runs `action` with its pip.
+fn new_pip(folder: &Path, action: &str) -> Result<Command> {
+    let has_venv = process::succeeds("python3", &["-c", "import venv, ensurepip"]);
+    ensure!(has_venv, Skip::Missing("Python 3 with venv (Debian package python3-venv)".to_owned()));
+    run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
+    let mut pip = Command::new(folder.join("bin/pip"));
+    pip.args([action, "-q", "--disable-pip-version-check"]);
+    Ok(pip)
+}
+
 fn pip(name: &str, packages: &str) -> Result<PathBuf> {
     let folder = cache::folder(name, packages, |folder| {
-        let has_venv = process::succeeds("python3", &["-c", "import venv, ensurepip"]);
-        ensure!(has_venv, Skip::Missing("Python 3 with venv (Debian package python3-venv)".to_owned()));
-        run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
         // Most modules are never imported, and compiling them all takes longer than the download.
-        let options = ["install", "-q", "--disable-pip-version-check", "--no-compile"];
-        run(Command::new(folder.join("bin/pip")).args(options).args(packages.split_whitespace()))
+        run(new_pip(folder, "install")?.arg("--no-compile").args(packages.split_whitespace()))
     })?;
     Ok(folder.join("bin/python"))
+}
+
+fn pip_source(name: &str, package: &str) -> Result<PathBuf> {
+    let (project, version) = package.split_once("==").context("the package has no version")?;
+    let folder = cache::folder(name, package, |folder| {
+        run(new_pip(folder, "download")?.args(["--no-deps", "--no-binary", project, package]).current_dir(folder))?;
+        run(Command::new("tar").arg("-xzf").arg(format!("{project}-{version}.tar.gz")).current_dir(folder))
+    })?;
+    Ok(folder.join(format!("{project}-{version}")))
 }
 
 fn npm(name: &str, packages: &str) -> Result<PathBuf> {

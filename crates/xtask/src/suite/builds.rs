@@ -47,6 +47,7 @@ const QUICK: &[&str] = &[
     "--config=profile.dev.package.milena-tiered-storage.opt-level=0",
     "--exclude=milena-bench",
     "--exclude=milena-conformance",
+    "--exclude=milena-differential",
     "--exclude=milena-fault-disk",
     "--exclude=milena-fuzz",
     "--exclude=milena-kerberos",

@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use conformance::{
     checks::Context,
+    dependencies::{Dependency, JSON_SCHEMA_SUITE, PYDANTIC, RE2J, REGISTRY_PYTHON, ZOD},
     report::{Outcome, Skip},
 };
 use testkit::process::succeeds;
@@ -34,6 +35,8 @@ const QUICK_COMMANDS: &[&str] = &[
 
 /// The tests of `sim/tests/seeds.rs` that take the least time for what they cover.
 const FEW_SEEDS: &[&str] = &["the_first_seeds_pass", "a_plan_gives_the_same_run"];
+
+pub(super) const DIFFERENTIAL_TOOLS: &[Dependency] = &[RE2J, ZOD, PYDANTIC, REGISTRY_PYTHON, JSON_SCHEMA_SUITE];
 
 /// Runs the executables of the current check.
 pub(super) fn run(cx: &mut Context) -> Result<()> {
@@ -59,6 +62,20 @@ pub(super) fn simulator(cx: &mut Context) -> Result<()> {
 pub(super) fn certificate_chains(cx: &mut Context) -> Result<()> {
     ensure!(succeeds("javac", &["--version"]), Skip::Missing("JDK 25".to_owned()));
     run_binaries(cx, &["--ignored"])
+}
+
+/// Runs the ignored tests of `milena-differential`. A test that needs the internals of another crate stays there:
+/// ignore it, put `differential` in its name or module path, and list this check in [`TestTarget::checks`].
+pub(super) fn differential(cx: &mut Context) -> Result<()> {
+    // This reports missing software as a skip, which a test cannot do.
+    DIFFERENTIAL_TOOLS.iter().try_for_each(|tool| tool.install().map(drop))?;
+    let mut commands = test_commands(cx, &["--ignored"])?;
+    for command in &mut commands {
+        if !command.get_current_dir().is_some_and(|package| package.ends_with("differential")) {
+            command.arg("differential");
+        }
+    }
+    run_commands(cx, commands)
 }
 
 pub(super) fn commands(cx: &mut Context) -> Result<()> {

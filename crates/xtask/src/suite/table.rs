@@ -121,6 +121,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("jwt-validation", Background, rust::jwt_validation).needs(&[TESTS]).uses(&[KAFKA]),
     check("storage", Background, rust::run).needs(&[TESTS]).groups(&[RUST]),
     check("certificate-chains", Background, rust::certificate_chains).needs(&[TESTS]),
+    check("differential", Background, rust::differential).needs(&[TESTS]).uses(rust::DIFFERENTIAL_TOOLS),
     check("deterministic", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("coordinators", Last, checks::coordinators::run).needs(&["deterministic"]).uses(&[KAFKA])
         .tests(&["milena"]),

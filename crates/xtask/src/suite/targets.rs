@@ -34,6 +34,7 @@ impl TestTarget {
             ("server", Some(_)) => &["server", "portable"],
             ("server", None) => &["unit", "portable"],
             ("storage", Some(_)) => &["storage"],
+            ("differential", _) => &["differential"],
             ("tls", Some("chains")) => &["unit", "certificate-chains"],
             (
                 "broker"
