@@ -300,8 +300,17 @@ mod tests {
             ("RULE:(?i)^cn=kafka$/x/", "CN=\u{212a}afka", None),
             ("RULE:(?iu)^cn=jörg$/x/", "CN=JÖRG", Some("x")),
             ("RULE:^CN=(.*)$/$1/", "CN=a\rb", None),
+        ] {
+            assert_eq!(name(rule, subject).as_deref(), expected, "{rule}");
+        }
+    }
+
+    #[test]
+    fn corners_of_the_syntax_work_as_in_java() {
+        for (rule, subject, expected) in [
             (r"RULE:^CN=a\r$\n/x/", "CN=a\r\n", None),
             (r"RULE:^CN=\uD83D\uDE00$/x/", "CN=😀", Some("x")),
+            ("RULE:(?x)^CN=(a+ ?).*$/$1/", "CN=aa", Some("a")),
             ("RULE:^CN=a{2}{3}$/$0/", "CN=aa", Some("CN=aa")),
         ] {
             assert_eq!(name(rule, subject).as_deref(), expected, "{rule}");

@@ -212,12 +212,15 @@ impl<'a> Translator<'a> {
     /// Reads the repetition of the item that begins at `start` in the output.
     fn repetition(&mut self, sign: char, start: usize) -> Result<String, String> {
         let mut text = if sign == '{' { format!("{{{}}}", self.until('}')?) } else { sign.to_string() };
-        if self.eat("?") {
-            text.push('?');
-        } else if self.eat("+") {
-            let opening = self.special(Special::Atomic);
-            self.out.insert_str(start, &opening);
-            text.push(')');
+        let rest = self.rest;
+        match self.token() {
+            Some('?') => text.push('?'),
+            Some('+') => {
+                let opening = self.special(Special::Atomic);
+                self.out.insert_str(start, &opening);
+                text.push(')');
+            }
+            _ => self.rest = rest,
         }
         Ok(text)
     }
