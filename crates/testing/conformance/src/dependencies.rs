@@ -93,6 +93,9 @@ pub const REGISTRY_JAVA: Dependency = Dependency::new(
 pub const REGISTRY_GO: Dependency = Dependency::new("registry-go", Source::Go("registry/go"));
 
 pub const PYDANTIC: Dependency = Dependency::new("pydantic", Source::Pip("pydantic==2.14.4 jsonschema==4.26.0"));
+/// The last release whose decimals have patterns with lookahead.
+pub const PYDANTIC_PREVIOUS: Dependency =
+    Dependency::new("pydantic-previous", Source::Pip("pydantic==2.13.5 jsonschema==4.26.0"));
 pub const ZOD: Dependency = Dependency::new("zod", Source::Npm("zod@4.7.4"));
 /// The version that Apache Kafka uses.
 pub const RE2J: Dependency = Dependency::new("re2j", Source::Maven("com.google.re2j:re2j:1.8"));

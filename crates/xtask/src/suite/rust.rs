@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use conformance::{
     checks::Context,
-    dependencies::{Dependency, JSON_SCHEMA_SUITE, PYDANTIC, RE2J, REGISTRY_PYTHON, ZOD},
+    dependencies::{Dependency, JSON_SCHEMA_SUITE, PYDANTIC, PYDANTIC_PREVIOUS, RE2J, REGISTRY_PYTHON, ZOD},
     report::{Outcome, Skip},
 };
 use testkit::process::succeeds;
@@ -36,7 +36,8 @@ const QUICK_COMMANDS: &[&str] = &[
 /// The tests of `sim/tests/seeds.rs` that take the least time for what they cover.
 const FEW_SEEDS: &[&str] = &["the_first_seeds_pass", "a_plan_gives_the_same_run"];
 
-pub(super) const DIFFERENTIAL_TOOLS: &[Dependency] = &[RE2J, ZOD, PYDANTIC, REGISTRY_PYTHON, JSON_SCHEMA_SUITE];
+pub(super) const DIFFERENTIAL_TOOLS: &[Dependency] =
+    &[RE2J, ZOD, PYDANTIC, PYDANTIC_PREVIOUS, REGISTRY_PYTHON, JSON_SCHEMA_SUITE];
 
 /// Runs the executables of the current check.
 pub(super) fn run(cx: &mut Context) -> Result<()> {

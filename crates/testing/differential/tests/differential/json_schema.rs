@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use conformance::dependencies::{JSON_SCHEMA_SUITE, PYDANTIC, ZOD};
+use conformance::dependencies::{JSON_SCHEMA_SUITE, PYDANTIC, PYDANTIC_PREVIOUS, ZOD};
 use schema::{
     Format, Schema,
     json::{Json, Node},
@@ -52,6 +52,7 @@ fn compare_generated(source: &str, groups: &Node) {
 #[ignore = "differential: needs Python"]
 fn the_schemas_of_pydantic_are_enforced() {
     compare_generated("Pydantic", &python(&PYDANTIC, "pydantic_schemas.py"));
+    compare_generated("the previous Pydantic", &python(&PYDANTIC_PREVIOUS, "pydantic_schemas.py"));
 }
 
 #[test]

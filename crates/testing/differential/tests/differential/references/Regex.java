@@ -28,6 +28,9 @@ public class Regex {
             return List.of("error", error.getDescription());
         } catch (com.google.re2j.PatternSyntaxException error) {
             return List.of("error", error.getDescription());
+        } catch (IndexOutOfBoundsException error) {
+            // A replacement fails if a comment has swallowed one of its groups.
+            return List.of("error", error.toString());
         }
     }
 

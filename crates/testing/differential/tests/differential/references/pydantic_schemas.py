@@ -16,7 +16,7 @@ from pydantic.json_schema import GenerateJsonSchema
 
 
 class WithDecimalPatterns(GenerateJsonSchema):  # type: ignore[misc]
-    """Pydantic 2.13 gives each decimal a pattern with lookahead. Later releases do so on request."""
+    """Since Pydantic 2.14, decimals have a pattern only on request."""
 
     def get_decimal_pattern(self, schema: Any) -> str:
         return str(self.build_decimal_pattern(schema))
