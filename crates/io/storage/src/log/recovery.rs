@@ -230,6 +230,10 @@ impl Log {
             if input.lineage.is_some() && recovery_point > self.start {
                 return Err(OpenError::Missing { dir: self.dir.clone() });
             }
+            if !input.clean {
+                // A kill may have interrupted `restart` before this sync. Its segments must not return later.
+                self.shared.disk.sync_dir(&self.dir)?;
+            }
             if !self.epochs.entries().is_empty() {
                 // New records may have an older epoch than the removed ones.
                 pass_missing(self.shared.disk.unlink(&self.dir.join(epochs::FILE_NAME)))?;

@@ -295,27 +295,52 @@ fn an_incomplete_copy_stays_as_clean_as_its_least_compacted_source() {
     }
 }
 
+/// Restarts a log below its first segment. Returns the disk's state at each step.
+fn restart_at_lower_offset(seed: u64, at: Offset) -> (Node, Vec<FaultDisk>) {
+    let disk = FaultDisk::new(seed);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(small());
+    while log.segment_bases().len() < 3 {
+        append(&mut log, &batch(1)).unwrap();
+    }
+    sync(&mut log, SyncScope::Checkpoint);
+    let second = log.segment_bases().nth(1).unwrap();
+    let retired = retire_below(&mut log, second);
+    retired.rename().and_then(|()| retired.remove()).unwrap();
+    log.advance_start(log.end()).unwrap();
+    disk.file_system(Path::new("/")).unwrap().sync().unwrap();
+
+    disk.keep_history();
+    log.truncate_fully(at, NOW).unwrap();
+    (node, disk.take_history().into_iter().chain([disk.fork()]).collect())
+}
+
 #[test]
 fn a_power_cut_while_a_log_restarts_at_a_lower_offset_leaves_no_hole() {
     for (seed, at) in (0..8).flat_map(|seed| [(seed, Offset::ZERO), (seed, Offset(1))]) {
-        let disk = FaultDisk::new(seed);
-        let mut node = Node::new(&disk);
-        let mut log = node.open(small());
-        while log.segment_bases().len() < 3 {
-            append(&mut log, &batch(1)).unwrap();
-        }
-        sync(&mut log, SyncScope::Checkpoint);
-        let second = log.segment_bases().nth(1).unwrap();
-        let retired = retire_below(&mut log, second);
-        retired.rename().and_then(|()| retired.remove()).unwrap();
-        log.advance_start(log.end()).unwrap();
-        disk.file_system(Path::new("/")).unwrap().sync().unwrap();
-
-        disk.keep_history();
-        log.truncate_fully(at, NOW).unwrap();
-        for (step, state) in disk.take_history().iter().chain([&disk]).enumerate() {
+        let (node, states) = restart_at_lower_offset(seed, at);
+        for (step, state) in states.iter().enumerate() {
             let log = open_replicated(&mut after_power_cut(&node, state), small());
             assert_eq!(holes(&log), [], "seed {seed}, step {step} of the restart at {at}");
+        }
+    }
+}
+
+#[test]
+fn a_kill_while_a_log_restarts_and_a_later_power_cut_leave_no_hole() {
+    for (seed, at) in (0..8).flat_map(|seed| [(seed, Offset::ZERO), (seed, Offset(1))]) {
+        let (killed, states) = restart_at_lower_offset(seed, at);
+        for (step, disk) in states.into_iter().enumerate() {
+            disk.kill();
+            let mut node = Node { disk: Arc::new(disk.clone()), root: ROOT.into(), starts: killed.starts, dir: None };
+            let mut log = open_replicated(&mut node, small());
+            disk.keep_history();
+            append(&mut log, &batch(1)).unwrap();
+            sync(&mut log, SyncScope::Checkpoint);
+            for (later, state) in disk.take_history().iter().chain([&disk]).enumerate() {
+                let log = open_replicated(&mut after_power_cut(&node, state), small());
+                assert_eq!(holes(&log), [], "seed {seed}, steps {step} and {later} of the restart at {at}");
+            }
         }
     }
 }
