@@ -219,6 +219,11 @@ impl State {
         matches!(self, Self::Archiving(_) | Self::Acquired { next: Some((_, Next::Archiving(_))), .. })
     }
 
+    /// Whether `member` has acquired the record, and has not acknowledged it yet.
+    fn is_held_by(&self, member: &str) -> bool {
+        matches!(self, Self::Acquired { member: by, next: None, .. } if **by == *member)
+    }
+
     const fn is_finished(&self) -> bool {
         matches!(self, Self::Acknowledged | Self::Archived)
     }
@@ -242,7 +247,7 @@ pub struct SharePartition {
     state_epoch: i32,
     start: i64,
     end: i64,
-    /// Records before this offset are deleted. Pending dead letters can keep `start` below it.
+    /// Records before this offset are deleted. Possible dead letters can keep `start` below it.
     log_start: i64,
     /// The runs by first offset. They cover `start..end` without gaps.
     runs: SortedMap<i64, Run>,
@@ -349,14 +354,16 @@ impl SharePartition {
         self.runs.range_mut(range.start..range.end.max(range.start))
     }
 
-    /// Call this when the log has a new start. Earlier records are gone, but still get their dead letters.
-    pub fn log_starts_at(&mut self, log_start: Offset) {
+    /// Call this when the log has a new start. Earlier records are gone, but still get their dead letters, even if a
+    /// member has yet to reject them.
+    pub fn log_starts_at(&mut self, log_start: Offset, limits: &Limits) {
         if log_start.0 <= self.start {
             return;
         }
         self.log_start = log_start.0;
         self.put(self.end..log_start.0, 0, State::Archived);
-        self.archive(self.start..log_start.0, |state| !state.needs_dead_letter());
+        let may_need_one = |state: &State| limits.has_dead_letters && matches!(state, State::Acquired { .. });
+        self.archive(self.start..log_start.0, |state| !state.needs_dead_letter() && !may_need_one(state));
         self.advance();
     }
 
@@ -406,7 +413,7 @@ impl SharePartition {
                 } else {
                     until
                 };
-                is_any |= self.acknowledge_range(first..end, kind, limits, now);
+                is_any |= self.acknowledge_range(member, first..end, kind, limits, now);
                 first = end;
             }
         }
@@ -430,16 +437,21 @@ impl SharePartition {
         }
         let first = said.first.0.max(start);
         let before = self.runs.range(..=first).next_back().map_or(first, |(first, _)| *first);
-        let is_held =
-            |run: &Run| matches!(&run.state, State::Acquired { member: by, next: None, .. } if **by == *member);
-        let all = self.runs.range(before..=said.last.0).all(|(_, run)| is_held(run));
+        let all = self.runs.range(before..=said.last.0).all(|(_, run)| run.state.is_held_by(member));
         if all { Ok(()) } else { Err(AcknowledgeError::NotAcquired) }
     }
 
-    /// Acknowledges the records in `range`. Returns whether there is something to store.
-    fn acknowledge_range(&mut self, range: Range<i64>, kind: i8, limits: &Limits, now: Monotonic) -> bool {
+    /// Acknowledges the records in `range` that the member holds. Returns whether there is something to store.
+    fn acknowledge_range(
+        &mut self,
+        member: &str,
+        range: Range<i64>,
+        kind: i8,
+        limits: &Limits,
+        now: Monotonic,
+    ) -> bool {
         let (write, mut changed, mut dropped) = (self.gathering, Vec::new(), 0);
-        for (first, run) in self.cut_out(range) {
+        for (first, run) in self.cut_out(range).filter(|(_, run)| run.state.is_held_by(member)) {
             let State::Acquired { until, next, .. } = &mut run.state else { continue };
             if kind == RENEW {
                 // The lock now expires later. `next_lock` may be too early, so it stays.
@@ -466,13 +478,11 @@ impl SharePartition {
 
     /// Releases everything that a member has acquired, because the member is gone.
     pub fn release(&mut self, member: &str, limits: &Limits, now: Monotonic) -> Option<WriteNumber> {
-        let is_held =
-            |run: &Run| matches!(&run.state, State::Acquired { member: by, next: None, .. } if **by == *member);
-        let held = self.runs.iter().filter(|(_, run)| is_held(run)).map(|(first, run)| *first..run.end);
+        let held = self.runs.iter().filter(|(_, run)| run.state.is_held_by(member)).map(|(first, run)| *first..run.end);
         let held = held.collect::<Vec<_>>();
         let mut is_any = false;
         for range in held {
-            is_any |= self.acknowledge_range(range, RELEASE, limits, now);
+            is_any |= self.acknowledge_range(member, range, RELEASE, limits, now);
         }
         is_any.then_some(self.gathering)
     }

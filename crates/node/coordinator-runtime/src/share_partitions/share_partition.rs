@@ -345,7 +345,7 @@ impl LeaderSharePartition {
             let read = match self.read(request, wanted.records, new_from) {
                 Ok(read) => read,
                 Err(ReadError::Log(storage::ReadError::OutOfRange { start, .. })) if start > from => {
-                    window.log_starts_at(start);
+                    window.log_starts_at(start, &settings.limits);
                     continue;
                 }
                 // The log was truncated. New records will follow.
@@ -354,7 +354,7 @@ impl LeaderSharePartition {
                 }
                 Err(error) => return Err(error.code()),
             };
-            window.log_starts_at(read.log_start);
+            window.log_starts_at(read.log_start, &settings.limits);
             if let (Some(missing), Some(remote)) = (read.download, &self.partition.config().remote) {
                 remote.download(vec![(missing, options.max_bytes)], options.max_bytes, now.mono);
             }

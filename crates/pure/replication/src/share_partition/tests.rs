@@ -166,10 +166,10 @@ fn a_log_that_was_cut_moves_the_start() {
     let log = log(&[10]);
     let mut partition = SharePartition::load(0, Offset(0), &[]);
     acquire(&mut partition, "a", wanted(10), &log, 0);
-    partition.log_starts_at(Offset(4));
+    partition.log_starts_at(Offset(4), &LIMITS);
     assert_eq!((partition.start(), partition.end()), (Offset(4), Offset(10)));
     finish(&mut partition, "a", say(0, 9, &[1]));
-    partition.log_starts_at(Offset(50));
+    partition.log_starts_at(Offset(50), &LIMITS);
     assert_eq!((partition.start(), partition.next_fetch_offset()), (Offset(50), Offset(50)));
 }
 
@@ -353,8 +353,43 @@ fn a_pending_dead_letter_does_not_void_the_acknowledgement_of_deleted_records() 
     let mut partition = SharePartition::load(0, Offset(0), &[]);
     acquire(&mut partition, "m", wanted(4), &log(&[4]), 0);
     partition.acknowledge("m", &[say(0, 0, &[REJECT])], &limits, at(0)).unwrap();
-    partition.log_starts_at(Offset(2));
+    partition.log_starts_at(Offset(2), &limits);
     assert!(partition.acknowledge("m", &[say(1, 3, &[ACCEPT])], &limits, at(0)).is_ok());
+}
+
+#[test]
+fn a_record_that_is_deleted_while_a_member_holds_it_still_gets_its_dead_letter() {
+    let limits = Limits { has_dead_letters: true, ..LIMITS };
+    let mut partition = SharePartition::load(0, Offset(0), &[]);
+    acquire(&mut partition, "m", wanted(4), &log(&[4]), 0);
+    partition.log_starts_at(Offset(9), &limits);
+    assert_eq!(partition.acknowledge("other", &[say(0, 3, &[ACCEPT])], &limits, at(0)), Ok(None));
+    finish_with(&mut partition, &limits, say(0, 2, &[REJECT, ACCEPT, RELEASE]));
+    partition.expire(&limits, at(30));
+    let letters: Vec<_> = partition.dead_letters(&limits).collect();
+    assert_eq!(letters, [DeadLetter { offset: Offset(0), deliveries: 1, cause: Cause::Rejected }]);
+
+    // The released and the expired record cannot be delivered again.
+    partition.log_starts_at(Offset(9), &limits);
+    partition.archive_dead_letters(&letters, true);
+    assert_eq!((partition.start(), partition.next_fetch_offset()), (Offset(9), Offset(9)));
+}
+
+#[test]
+fn a_repeated_acknowledgement_of_a_deleted_record_does_not_cancel_its_dead_letter() {
+    let limits = Limits { has_dead_letters: true, ..LIMITS };
+    let mut partition = SharePartition::load(0, Offset(0), &[]);
+    acquire(&mut partition, "m", wanted(1), &log(&[1]), 0);
+    partition.acknowledge("m", &[say(0, 0, &[REJECT])], &limits, at(0)).unwrap();
+    partition.log_starts_at(Offset(1), &limits);
+    finish_with(&mut partition, &limits, say(0, 0, &[ACCEPT]));
+    assert_eq!(partition.dead_letters(&limits).count(), 1);
+}
+
+fn finish_with(partition: &mut SharePartition, limits: &Limits, said: Acknowledgement) {
+    partition.acknowledge("m", &[said], limits, at(0)).unwrap();
+    _ = partition.take_write();
+    partition.written(true, limits, at(0));
 }
 
 #[test]
@@ -364,7 +399,7 @@ fn a_record_is_finished_only_after_its_dead_letter_even_if_the_log_start_passes_
     acquire(&mut partition, "m", wanted(4), &log(&[4]), 0);
     partition.acknowledge("m", &[say(0, 2, &[REJECT, RELEASE, 0])], &limits, at(0)).unwrap();
     partition.expire(&limits, at(30));
-    partition.log_starts_at(Offset(9));
+    partition.log_starts_at(Offset(9), &limits);
     assert_eq!(partition.dead_letters(&limits).count(), 0, "the state is not stored yet");
     let write = partition.take_write().unwrap();
     partition.written(true, &limits, at(30));
