@@ -6,16 +6,13 @@
 use std::sync::Arc;
 
 use coordinator::{
-    group::{Alteration, MirroredOffset, ShareBody, ShareResponse, Topics},
+    group::{Alteration, MirroredOffset, MirroredStart, ShareBody, ShareResponse, Topics},
     share_state::{Body, Response, SharePartitionKey},
 };
 use protocol::{
     ErrorCode,
     messages::{
-        alter_share_group_offsets::{
-            AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-            AlterShareGroupOffsetsResponseTopic,
-        },
+        alter_share_group_offsets::AlterShareGroupOffsetsResponseTopic,
         delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
     },
     sorted::{SortedMap, SortedSet},
@@ -116,7 +113,7 @@ impl ShareOffsets {
         self,
         offsets: Vec<MirroredOffset>,
         now: Now,
-        then: impl FnOnce(Self, Vec<(MirroredOffset, Option<Offset>)>, Now) -> Reply<ErrorCode> + Send + 'static,
+        then: impl FnOnce(Self, Vec<MirroredStart>, Now) -> Reply<ErrorCode> + Send + 'static,
     ) -> Reply<ErrorCode> {
         let read =
             |it: &MirroredOffset| self.partitions.ask(self.key(it.topic_id, it.partition), Body::ReadSummary, now);
@@ -130,23 +127,20 @@ impl ShareOffsets {
     }
 
     /// Copies the source's start offsets in one topic. There must be at least one.
-    ///
-    /// # Arguments
-    /// - `is_outdated`: whether those here may be from before the topic joined the mirror, and so are not safe.
-    pub fn mirror(self, offsets: Vec<MirroredOffset>, is_outdated: bool, now: Now) -> Reply<ErrorCode> {
-        self.with_starts(offsets, now, move |this, offsets, now| {
-            let partitions = offsets.iter().filter_map(|(source, here)| {
-                let start_offset = source.after(here.filter(|_| !is_outdated))?;
-                Some(AlterShareGroupOffsetsRequestPartition { partition_index: source.partition, start_offset })
-            });
-            let topic_name = Str::from(&*offsets[0].0.topic);
-            let topic = AlterShareGroupOffsetsRequestTopic { topic_name, partitions: partitions.collect() };
-            this.submit(ShareBody::Mirror(&offsets[0].0, &topic), now).and_then(now, move |begun, now| match begun {
-                ShareResponse::Alter(alteration) => this.alter(alteration, now).map(|altered| match altered.response {
-                    Ok(topics) => first_error(topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code)),
-                    Err((error, _)) => error,
-                }),
-                other => refusal(&other).into(),
+    pub fn mirror(self, offsets: Vec<MirroredOffset>, now: Now) -> Reply<ErrorCode> {
+        self.with_starts(offsets, now, |this, starts, now| {
+            this.submit(ShareBody::Mirror(&starts), now).and_then(now, move |begun, now| {
+                let ShareResponse::Alter(alteration) = begun else { return error_code(&begun).into() };
+                this.clone().alter(alteration, now).and_then(now, move |altered, now| {
+                    let error = match altered.response {
+                        Ok(topics) => first_error(topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code)),
+                        Err((error, _)) => error,
+                    };
+                    if error.is_error() {
+                        return error.into();
+                    }
+                    this.submit(ShareBody::Mirrored(&starts), now).map(|noted| error_code(&noted))
+                })
             })
         })
     }
@@ -162,7 +156,7 @@ impl ShareOffsets {
                 ShareResponse::Delete { topics, .. } => {
                     this.delete(topics, now).map(|topics| first_error(topics.iter().map(|it| it.error_code)))
                 }
-                other => refusal(&other).into(),
+                other => error_code(&other).into(),
             })
         })
     }
@@ -172,9 +166,9 @@ fn first_error(mut codes: impl Iterator<Item = ErrorCode>) -> ErrorCode {
     codes.find(|code| code.is_error()).unwrap_or(ErrorCode::NONE)
 }
 
-fn refusal(response: &ShareResponse) -> ErrorCode {
+fn error_code(response: &ShareResponse) -> ErrorCode {
     match response {
-        ShareResponse::Refused(error, _) => *error,
+        ShareResponse::Noted(error) | ShareResponse::Refused(error, _) => *error,
         other => unreachable!("a change of offsets got the response {other:?}"),
     }
 }

@@ -86,7 +86,10 @@ pub use self::{
     mirrored::{Copies, MirroredOffset, NotMirrored, OffsetKey, Skipped, SourceOffset},
     past::Before,
     request::{Body, Caller, Request, Response},
-    share::offsets::{Alteration, ShareBody, ShareEffect, ShareResponse},
+    share::{
+        mirrored::MirroredStart,
+        offsets::{Alteration, ShareBody, ShareEffect, ShareResponse},
+    },
     state::{State, share::Topics},
     streams::{Aside, task_offsets::TaskOffsets},
     transactional::{TXN_TOPIC_IDS_SINCE, refuse as refuse_txn_offset_commit},

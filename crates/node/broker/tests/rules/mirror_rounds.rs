@@ -7,10 +7,14 @@ use protocol::{
     ErrorCode,
     api::ApiKey,
     messages::{
+        alter_share_group_offsets::{
+            AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+        },
         create_acls::{AclCreation, CreateAclsRequest},
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreateTopicsRequest},
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup},
         find_coordinator::FindCoordinatorRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_fetch::OffsetFetchRequest,
@@ -186,6 +190,44 @@ fn offsets_are_copied_with_the_request_versions_of_kafka_2_1() {
     assert_eq!(["a", "b"].map(|group| committed(&mut cluster, group)), [Some(2); 2]);
     cluster.source().is_reachable = false;
     cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Offsets, MirrorFaultKind::Unreachable));
+}
+
+fn set_share_start(cluster: &mut Cluster, offset: i64) {
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: Offset(offset) }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    let (at, request) = (coordinator(cluster, 0, "s"), AlterShareGroupOffsetsRequest { group_id: "s".into(), topics });
+    let response = patiently(cluster, at, 0, &request, |response| response.error_code);
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+fn copied_share_start(cluster: &mut Cluster) -> i64 {
+    await_offsets(cluster);
+    let groups =
+        vec![DescribeShareGroupOffsetsRequestGroup { group_id: "s".into(), topics: None, ..Default::default() }];
+    let request = DescribeShareGroupOffsetsRequest { groups };
+    let response = patiently(cluster, 0, 0, &request, |response| response.groups[0].error_code);
+    response.groups[0].topics[0].partitions[0].start_offset.0
+}
+
+#[test]
+fn a_share_group_keeps_its_progress_here_across_a_restart_until_the_source_is_reset() {
+    let settings =
+        [("share.coordinator.state.topic.replication.factor", "1"), ("share.coordinator.state.topic.min.isr", "1")];
+    let mut cluster = with_source(1, &settings, &settings);
+    set_share_start(&mut cluster.source().cluster, 1);
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
+    cluster.until("the copy", |cluster| has_copied(cluster, 3));
+    assert_eq!(copied_share_start(&mut cluster), 1);
+
+    set_share_start(&mut cluster, 3);
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("the copy", |cluster| has_copied(cluster, 3));
+    assert_eq!(copied_share_start(&mut cluster), 3);
+    for (source, expected) in [(2, 3), (0, 0)] {
+        set_share_start(&mut cluster.source().cluster, source);
+        assert_eq!(copied_share_start(&mut cluster), expected);
+    }
 }
 
 fn grant(cluster: &mut Cluster, principal: &'static str) {

@@ -42,6 +42,7 @@ use crate::{
     runtime::Token,
 };
 
+pub(super) mod mirrored;
 pub(super) mod offsets;
 
 /// The most UTF-16 units of a member id: it is a UUID.

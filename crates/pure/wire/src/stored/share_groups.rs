@@ -7,7 +7,7 @@
 
 use crate::{
     Message,
-    types::{Str, Timestamp, Uuid},
+    types::{LeaderEpoch, Offset, Str, Timestamp, Uuid},
 };
 
 /// Type 10: a member of a share group.
@@ -161,6 +161,22 @@ pub struct TopicPartitionsInfo<'a> {
     pub topic_name: Str<'a>,
     /// The partitions, by index.
     pub partitions: Vec<i32>,
+    /// Milena only: what a mirror last copied their start offsets from.
+    #[field(tag = 20000, ignorable)]
+    pub mirror_origins: Vec<MirrorOrigin>,
+}
+
+/// Milena only: what a mirror last copied a partition's start offset from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
+pub struct MirrorOrigin {
+    /// The partition's index.
+    pub partition: i32,
+    /// The group's start offset at the source.
+    pub source_offset: Offset,
+    /// The leader epoch in which the mirror last truncated the partition; -1 if it never did.
+    pub truncated_in: LeaderEpoch,
+    /// When the topic's log was aligned with the source's; -1 if the mirror created the topic.
+    pub aligned_at: Timestamp,
 }
 
 /// A topic, by its id.

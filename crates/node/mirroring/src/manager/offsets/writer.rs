@@ -13,7 +13,7 @@ use coordinator_runtime::ShareOffsets;
 use metadata::mirror::MirrorConfig;
 use protocol::{
     ErrorCode,
-    sorted::{SortedMap, SortedSet},
+    sorted::SortedMap,
     status::{MirrorFaultKind, Omission},
 };
 use server_common::{PendingResult, Reply};
@@ -27,8 +27,8 @@ const BATCH_BYTES: usize = 256 << 10;
 /// A share group and a topic.
 type ShareKey = (Arc<str>, Arc<str>);
 
-/// The start offsets that were last written. Setting them forgets the acknowledgments after them, and nothing marks
-/// them as copies, so they are only written again when the source's change.
+/// The start offsets that this process last passed on. They are passed on again only when the source's change, so that
+/// a reset here lasts until then.
 #[derive(Default)]
 pub(super) struct SharesWritten(SortedMap<ShareKey, Vec<MirroredOffset>>);
 
@@ -58,15 +58,9 @@ impl SharesWritten {
         let effect = |it: &MirroredOffset| (history(it), it.after(None), it.after(it.offset));
         self.0.get(key).is_some_and(|written| written.iter().map(effect).eq(offsets.iter().map(effect)))
     }
-
-    /// Whether the start offsets here may be those from before a failback, whose output may have been truncated.
-    fn is_outdated(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
-        let written = self.0.get(key).into_iter().flatten().map(history).collect::<SortedSet<_>>();
-        offsets.iter().any(|it| it.replaces_before.is_some() && !written.contains(&history(it)))
-    }
 }
 
-fn history(offset: &MirroredOffset) -> impl Ord + use<> {
+fn history(offset: &MirroredOffset) -> impl Eq + use<> {
     (offset.topic_id, offset.partition, offset.truncated_in, offset.replaces_before)
 }
 
@@ -96,7 +90,7 @@ impl Writer {
         let mut shares = Vec::new();
         for (key, offsets) in by_topic.into_iter().filter(|(key, offsets)| !written.has(key, offsets)) {
             if cx.has_share_groups {
-                let reply = of_group(&key.0).mirror(offsets.clone(), written.is_outdated(&key, &offsets), cx.now);
+                let reply = of_group(&key.0).mirror(offsets.clone(), cx.now);
                 shares.push((key, offsets, reply));
             } else {
                 let fault = fault(MirrorFaultKind::Rejected, "share groups are disabled in this cluster");
@@ -203,31 +197,4 @@ fn explain((group, topic, reason): &Skipped) -> Omission {
         ),
     };
     omission_in(topic, group, fault(kind, detail))
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::types::{Offset, Timestamp, Uuid};
-
-    use super::*;
-
-    #[test]
-    fn after_a_failback_start_offsets_are_outdated_until_all_of_them_were_copied() {
-        let offsets = [0, 1].map(|partition| MirroredOffset {
-            group: "g".into(),
-            topic: "t".into(),
-            partition,
-            offset: Some(Offset(9)),
-            safe: Offset::ZERO,
-            metadata: Box::default(),
-            topic_id: Uuid::ZERO,
-            high_watermark: Offset(9),
-            revision: 1,
-            truncated_in: None,
-            replaces_before: Some(Timestamp(1)),
-        });
-        let key: ShareKey = ("g".into(), "t".into());
-        let written = |count| SharesWritten([(key.clone(), offsets[..count].to_vec())].into());
-        assert_eq!([0, 1, 2].map(|count| written(count).is_outdated(&key, &offsets)), [true, true, false]);
-    }
 }

@@ -23,10 +23,14 @@ use protocol::{
     types::{Now, Offset, Str, Uuid},
 };
 
-use super::{Refusal, look_again, records};
+use super::{
+    Refusal, look_again,
+    mirrored::{self, MirroredStart},
+    records,
+};
 use crate::{
     group::{
-        Change, ClusterMetadata, GroupCoordinator, MirroredOffset, Outcome, Response, sent,
+        Change, ClusterMetadata, GroupCoordinator, Outcome, Response, sent,
         state::{
             ShareGroup,
             share::{Topics, Tracked},
@@ -78,8 +82,10 @@ pub enum ShareBody<'a> {
     Partitions,
     /// Set where delivery starts. Only for groups without members.
     Alter(&'a [AlterShareGroupOffsetsRequestTopic<'a>]),
-    /// The same for a mirror, with the start offsets of one topic. Only if no member subscribes to it.
-    Mirror(&'a MirroredOffset, &'a AlterShareGroupOffsetsRequestTopic<'a>),
+    /// The same for a mirror, with at least one partition of one topic. Only if no member subscribes to it.
+    Mirror(&'a [MirroredStart]),
+    /// That change has succeeded.
+    Mirrored(&'a [MirroredStart]),
     /// Forget what the group has read of these topics. Only for groups without members.
     Delete(&'a [Str<'a>]),
     /// Forget everything that the group has read, because it will be deleted. Does nothing for groups of other types.
@@ -228,7 +234,17 @@ impl GroupCoordinator {
                 ShareResponse::Noted(ErrorCode::NONE)
             }
             ShareBody::Alter(asked) => alter(group, asked, topics, &mut tracked),
-            ShareBody::Mirror(_, asked) => alter(group, std::slice::from_ref(*asked), topics, &mut tracked),
+            ShareBody::Mirror(starts) => match mirrored::begin(starts, &mut tracked) {
+                partitions if partitions.is_empty() => ShareResponse::Noted(ErrorCode::NONE),
+                partitions => {
+                    let topic_name = Str::from(&*starts[0].0.topic);
+                    alter(group, &[AlterShareGroupOffsetsRequestTopic { topic_name, partitions }], topics, &mut tracked)
+                }
+            },
+            ShareBody::Mirrored(starts) => {
+                mirrored::finish(starts, &mut tracked);
+                ShareResponse::Noted(ErrorCode::NONE)
+            }
             ShareBody::Delete(names) => delete(names, topics, &mut tracked),
             ShareBody::DeleteAll => {
                 let known = before.initialized.iter().chain(&before.initializing);
@@ -258,14 +274,16 @@ impl GroupCoordinator {
             ShareBody::Alter(_) | ShareBody::Delete(_) | ShareBody::DeleteAll => {
                 (!group.is_empty()).then_some(ErrorCode::NON_EMPTY_GROUP)
             }
-            ShareBody::Mirror(source, _) if !source.is_current(&*self.metadata.now()) => {
+            ShareBody::Mirror(starts) if !starts[0].0.is_current(&*self.metadata.now()) => {
                 Some(ErrorCode::INVALID_UPDATE_VERSION)
             }
-            ShareBody::Mirror(source, _) => {
-                let is_subscribed = group.members.values().any(|member| member.topics.contains(&source.topic));
+            ShareBody::Mirror(starts) => {
+                let is_subscribed = group.members.values().any(|member| member.topics.contains(&starts[0].0.topic));
                 is_subscribed.then_some(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)
             }
-            ShareBody::Initialized { .. } | ShareBody::Deleted(_) | ShareBody::Partitions => None,
+            ShareBody::Initialized { .. } | ShareBody::Mirrored(_) | ShareBody::Deleted(_) | ShareBody::Partitions => {
+                None
+            }
         }
     }
 

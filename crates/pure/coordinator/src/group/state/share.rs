@@ -12,12 +12,12 @@ use protocol::{
     stored::{
         prefixed,
         share_groups::{
-            CurrentTopicPartitions, ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue,
-            ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue, ShareGroupMetadataKey, ShareGroupMetadataValue,
-            ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue,
-            ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue,
-            ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue, TargetTopicPartition,
-            TopicInfo, TopicPartitionsInfo,
+            CurrentTopicPartitions, MirrorOrigin, ShareGroupCurrentMemberAssignmentKey,
+            ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue,
+            ShareGroupMetadataKey, ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey,
+            ShareGroupStatePartitionMetadataValue, ShareGroupTargetAssignmentMemberKey,
+            ShareGroupTargetAssignmentMemberValue, ShareGroupTargetAssignmentMetadataKey,
+            ShareGroupTargetAssignmentMetadataValue, TargetTopicPartition, TopicInfo, TopicPartitionsInfo,
         },
         split_prefix,
     },
@@ -70,6 +70,8 @@ pub(in crate::group) struct Tracked {
     pub initialized: Topics,
     /// The state is being deleted, or is already gone.
     pub deleting: SortedMap<Uuid, Arc<str>>,
+    /// By topic ID and partition. Only those of initialized topics are stored.
+    pub origins: SortedMap<(Uuid, i32), MirrorOrigin>,
 }
 
 /// Adds partitions to those of the same topics.
@@ -164,6 +166,7 @@ impl Family for ShareGroup {
                     initializing: topics(&value.initializing_topics),
                     initialized: topics(&value.initialized_topics),
                     deleting: value.deleting_topics.iter().map(|of| (of.topic_id, text(&of.topic_name))).collect(),
+                    origins: value.initialized_topics.iter().flat_map(origins).collect(),
                 });
             }
             _ => {}
@@ -186,6 +189,10 @@ fn listed(topic: Uuid, partitions: &[i32]) -> impl Iterator<Item = (Uuid, i32)> 
 
 fn topics(infos: &[TopicPartitionsInfo<'_>]) -> Topics {
     infos.iter().map(|of| (of.topic_id, (text(&of.topic_name), of.partitions.iter().copied().collect()))).collect()
+}
+
+fn origins(of: &TopicPartitionsInfo<'_>) -> impl Iterator<Item = ((Uuid, i32), MirrorOrigin)> {
+    of.mirror_origins.iter().map(|origin| ((of.topic_id, origin.partition), *origin))
 }
 
 /// Partitions grouped by topic, as in records and responses.
@@ -314,18 +321,19 @@ pub(in crate::group) fn group_epoch(group: &str, epoch: i32, metadata_hash: i64)
 
 /// The partitions whose state is kept.
 pub(in crate::group) fn tracked(group: &str, tracked: &Tracked) -> Record {
-    let infos = |topics: &Topics| {
+    let infos = |topics: &Topics, origins: &SortedMap<(Uuid, i32), MirrorOrigin>| {
         let infos = topics.iter().map(|(topic_id, (name, partitions))| TopicPartitionsInfo {
             topic_id: *topic_id,
             topic_name: name.to_string().into(),
             partitions: partitions.iter().copied().collect(),
+            mirror_origins: origins.range((*topic_id, 0)..=(*topic_id, i32::MAX)).map(|(_, origin)| *origin).collect(),
         });
         infos.collect::<Vec<_>>()
     };
     let deleting = tracked.deleting.iter();
     let value = ShareGroupStatePartitionMetadataValue {
-        initializing_topics: infos(&tracked.initializing),
-        initialized_topics: infos(&tracked.initialized),
+        initializing_topics: infos(&tracked.initializing, &SortedMap::new()),
+        initialized_topics: infos(&tracked.initialized, &tracked.origins),
         deleting_topics: deleting
             .map(|(topic_id, name)| TopicInfo { topic_id: *topic_id, topic_name: Str::from(&**name) })
             .collect(),

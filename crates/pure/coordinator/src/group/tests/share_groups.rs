@@ -4,6 +4,7 @@ use protocol::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, Shar
 
 use super::{
     super::{
+        MirroredOffset,
         share::offsets::{ShareBody, ShareEffect, ShareResponse},
         state::share::Topics as Tracked,
     },
@@ -215,4 +216,78 @@ fn an_empty_group_assigns_at_once() {
     bench.initialize();
     bench.beat("a", -1, None);
     assert_eq!(assigned(&bench.beat("b", 0, Some(&["t1"]))), [(1, vec![0, 1, 2])]);
+}
+
+/// The source's start offset in a topic that has joined its mirror in a failback.
+fn at_source(offset: i64, safe: i64) -> MirroredOffset {
+    MirroredOffset {
+        group: "s".into(),
+        topic: "t1".into(),
+        partition: 0,
+        offset: Some(Offset(offset)),
+        safe: Offset(safe),
+        metadata: Box::default(),
+        topic_id: topic_id(1),
+        high_watermark: Offset(99),
+        revision: 1,
+        truncated_in: None,
+        replaces_before: Some(Timestamp(7)),
+    }
+}
+
+impl Bench {
+    /// Returns the start offset to set, if any. The coordinator restarts before it learns whether that has worked.
+    fn begin_mirror(&mut self, source: MirroredOffset, here: i64) -> Option<i64> {
+        let start = match self.share(ShareBody::Mirror(&[(source, Some(Offset(here)))])) {
+            ShareResponse::Alter(alteration) => Some(alteration.starts[0].2.0),
+            ShareResponse::Noted(OK) => None,
+            other => panic!("{other:?}"),
+        };
+        self.restart();
+        start
+    }
+
+    fn mirror(&mut self, source: MirroredOffset, here: i64) -> Option<i64> {
+        let start = self.begin_mirror(source.clone(), here)?;
+        let topics = [(topic_id(1), ("t1".into(), [0, 1, 2].into()))].into();
+        self.share(ShareBody::Initialized { topics: &topics, is_done: true });
+        assert_eq!(self.share(ShareBody::Mirrored(&[(source, None)])), ShareResponse::Noted(OK));
+        self.restart();
+        Some(start)
+    }
+}
+
+#[test]
+fn a_mirrored_start_offset_is_outdated_only_until_it_has_been_copied_once() {
+    let mut bench = Bench::new();
+    assert_eq!(bench.begin_mirror(at_source(20, 0), 15), Some(0));
+    assert_eq!(bench.mirror(at_source(20, 0), 15), Some(0), "the first attempt may have failed");
+    assert_eq!(bench.mirror(at_source(20, 20), 0), Some(20));
+    assert_eq!(bench.mirror(at_source(20, 0), 20), None, "a new coordinator has no safe checkpoint yet");
+    let truncated = MirroredOffset { truncated_in: Some(protocol::types::LeaderEpoch(3)), ..at_source(20, 0) };
+    let aligned_again = MirroredOffset { replaces_before: Some(Timestamp(8)), ..at_source(20, 0) };
+    let other_partition = MirroredOffset { partition: 1, ..at_source(20, 0) };
+    for source in [truncated, aligned_again, other_partition] {
+        assert_eq!(bench.begin_mirror(source, 20), Some(0));
+    }
+    bench.share(ShareBody::Delete(&["t1".into()]));
+    assert_eq!(bench.begin_mirror(at_source(20, 0), 20), Some(0), "the group may have begun again here");
+}
+
+#[test]
+fn progress_here_yields_only_to_a_reset_or_more_progress_at_the_source() {
+    let mut bench = Bench::new();
+    bench.mirror(at_source(20, 20), 0);
+    assert_eq!([20, 30].map(|offset| bench.mirror(at_source(offset, offset), 50)), [None, None]);
+    assert_eq!(bench.mirror(at_source(25, 25), 50), Some(25));
+    assert_eq!(bench.mirror(at_source(60, 60), 50), Some(60));
+    assert_eq!(bench.mirror(MirroredOffset { high_watermark: Offset(70), ..at_source(60, 0) }, 80), Some(70));
+}
+
+#[test]
+fn an_interrupted_copy_does_not_pass_for_progress() {
+    let mut bench = Bench::new();
+    bench.mirror(at_source(20, 20), 0);
+    assert_eq!(bench.begin_mirror(at_source(40, 40), 20), Some(40));
+    assert_eq!([(); 2].map(|()| bench.begin_mirror(at_source(30, 30), 40)), [Some(30); 2]);
 }
