@@ -46,7 +46,7 @@ enum Action {
     /// Remove a voter from the quorum, even if it is down
     ///
     /// A majority of the other voters must be running. The command shows the remaining voters and prompts for
-    /// confirmation.
+    /// confirmation. With metadata.version 4.4-IV2, it also unregisters a controller that is stopped or is no voter.
     #[command(after_help = "Examples:\n  milena controller remove 3\n  milena controller remove 3 --yes")]
     Remove {
         /// The controller's node.id
@@ -73,11 +73,11 @@ pub(crate) async fn run(context: &mut Context, command: &Controller) -> Result<(
 
 async fn change(out: &mut Out, admin: &Admin, mut plan: VoterPlan, consent: &Consent) -> Result<()> {
     let goes_on = match (&plan.removal, &plan.addition) {
-        (None, None) => {
+        (None, None) if plan.unregistration.is_none() => {
             return out.print(&plan, |out, plan| Ok(out.line(format!("Node {} is already a voter.", plan.id))?));
         }
         (None, Some(_)) => !consent.only_shows(out, &plan, print_plan)?,
-        (Some(_), _) => consent.is_given(out, &plan, print_plan, "Continue?")?,
+        _ => consent.is_given(out, &plan, print_plan, "Continue?")?,
     };
     if !goes_on {
         return Ok(());
@@ -86,8 +86,12 @@ async fn change(out: &mut Out, admin: &Admin, mut plan: VoterPlan, consent: &Con
     out.print(&plan, print_steps)?;
     result?;
     // A plan that was shown has said this already.
-    if plan.removal.is_none() && !out.is_json() {
+    if plan.removal.is_none() && plan.addition.is_some() && !out.is_json() {
         out.line(format!("The voters are {}. {}", text::list(&plan.voters), tolerance(&plan)))?;
+    }
+    if plan.stays_registered && !out.is_json() {
+        let id = plan.id;
+        out.advice(format!("Once controller {id} has stopped, run `milena controller remove {id}` to unregister it."))?;
     }
     Ok(())
 }
@@ -149,6 +153,13 @@ fn print_plan(out: &mut Out, plan: &VoterPlan) -> Result<()> {
     if let Some(Step { directory_id, .. }) = &plan.addition {
         out.line(format!("This adds voter {id} with directory ID {directory_id}, at {}.", listed(&plan.endpoints)))?;
     }
+    if plan.unregistration.is_some() {
+        let again = if plan.is_running { " If it still runs as a controller, it will register again." } else { "" };
+        out.line(format!("This unregisters controller {id}.{again}"))?;
+    }
+    if plan.removal.is_none() && plan.addition.is_none() {
+        return Ok(());
+    }
     let voters = if plan.voters.len() == 1 { "only voter will be" } else { "voters will be" };
     out.line(format!("The {voters} {}. {}", text::list(&plan.voters), tolerance(plan)))?;
     if plan.addition.is_none() && plan.is_running {
@@ -157,7 +168,8 @@ fn print_plan(out: &mut Out, plan: &VoterPlan) -> Result<()> {
     Ok(())
 }
 
-fn print_steps(out: &mut Out, VoterPlan { id, removal, addition, endpoints, .. }: &VoterPlan) -> Result<()> {
+fn print_steps(out: &mut Out, plan: &VoterPlan) -> Result<()> {
+    let VoterPlan { id, removal, addition, unregistration, endpoints, .. } = plan;
     match removal.as_ref().map(|step| step.is_done) {
         Some(Some(true)) => out.line(format!("Removed voter {id}."))?,
         Some(None) => out.line(format!("Voter {id} may or may not have been removed."))?,
@@ -167,6 +179,9 @@ fn print_steps(out: &mut Out, VoterPlan { id, removal, addition, endpoints, .. }
         Some(Some(true)) => out.line(format!("Added voter {id} at {}.", listed(endpoints)))?,
         Some(None) => out.line(format!("Voter {id} may or may not have been added."))?,
         _ => {}
+    }
+    if unregistration.as_ref().is_some_and(|step| step.is_done == Some(true)) {
+        out.line(format!("Unregistered controller {id}."))?;
     }
     Ok(())
 }

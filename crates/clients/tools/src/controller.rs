@@ -18,7 +18,7 @@ mod guard;
 
 pub use health::active_controller::{active, after_election};
 
-pub use change::{Step, VoterPlan};
+pub use change::{Step, Unregistration, VoterPlan};
 pub use guard::QuorumGuard;
 
 /// A node that follows the metadata log.

@@ -95,4 +95,12 @@ fn a_fixed_list_of_voters_moves_into_the_log_and_a_node_that_is_only_a_controlle
     eventually(|| cluster.ok("controller list").find("makes an observer a voter"));
     cluster.ok("controller add 1 --timeout 60");
     assert_eq!(ids(&cluster), [1, 2]);
+
+    // A controller that is removed while it runs is unregistered later.
+    cluster.says(0, "controller remove 2 --yes --timeout 60", &["Removed voter 2", "to unregister it"]);
+    cluster.end(2, Signal::KILL);
+    assert_eq!(cluster.json("controller remove 2 --dry-run")["unregister"], json!({"done": false}));
+    cluster.says(0, "controller remove 2 --yes --timeout 60", &["Unregistered controller 2"]);
+    eventually(|| (!cluster.run("controller remove 2 --dry-run", "").status.success()).then_some(()));
+    cluster.says(1, "controller remove 2 --yes", &["node 2 is not a voter"]);
 }

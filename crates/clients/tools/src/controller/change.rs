@@ -31,18 +31,28 @@ pub struct Step {
     pub is_done: Option<bool>,
 }
 
-/// What changes for one node. Without a step, it is a voter already.
+/// The removal of a controller's registration, which lets it act as a node of the cluster.
+#[derive(Debug)]
+pub struct Unregistration {
+    /// `None` if the request has got no clear answer.
+    pub is_done: Option<bool>,
+}
+
+/// What changes for one node. Without any step, it is a voter already.
 #[derive(Debug)]
 pub struct VoterPlan {
     pub id: BrokerId,
     pub removal: Option<Step>,
     pub addition: Option<Step>,
+    pub unregistration: Option<Unregistration>,
     /// The listeners of the voter that is added.
     pub endpoints: Vec<Endpoint>,
     /// The voters in the end.
     pub voters: Vec<BrokerId>,
     /// Whether the node runs.
     pub is_running: bool,
+    /// Whether a removed voter could be unregistered, if it were not running.
+    pub stays_registered: bool,
 }
 
 impl VoterPlan {
@@ -88,27 +98,53 @@ impl VoterPlan {
         }
         let mut voters = others(&now, id).map(|voter| voter.id).chain([id]).collect::<Vec<_>>();
         voters.sort_unstable();
-        Ok(Self { id, removal: old.map(step), addition: new.map(step), endpoints, voters, is_running: true })
+        let (removal, addition) = (old.map(step), new.map(step));
+        Ok(Self {
+            id,
+            removal,
+            addition,
+            unregistration: None,
+            endpoints,
+            voters,
+            is_running: true,
+            stays_registered: false,
+        })
     }
 
-    /// Plans to remove a voter, which may be down.
+    /// Plans to remove a voter, which may be down, or to unregister a controller that is no voter.
     pub async fn remove(admin: &Admin, id: BrokerId) -> Result<Self, Error> {
         Self::plan_removal(admin, id).await.requires([RequiredAcl::cluster(Operation::Alter)])
     }
 
     async fn plan_removal(admin: &Admin, id: BrokerId) -> Result<Self, Error> {
         let now = quorum(admin).await?;
-        let Some(voter) = now.voters.iter().find(|voter| voter.id == id) else {
+        let voter = now.voters.iter().find(|voter| voter.id == id);
+        let version = admin.repeating(async || crate::feature::metadata_version(admin).await).await?;
+        let can_unregister = version.has_controller_unregistration();
+        if voter.is_some() {
+            check_is_dynamic(admin).await?;
+            check_majority(admin, id).await?;
+            check_disks(admin, &now, id).await?;
+        } else if !(can_unregister && endpoints::registered(admin).await.is_some_and(|all| all.contains_key(&id))) {
             return Err(QuorumGuard::NotAVoter(id).into());
-        };
-        check_is_dynamic(admin).await?;
-        check_majority(admin, id).await?;
+        }
         let mut voters = others(&now, id).map(|voter| voter.id).collect::<Vec<_>>();
         voters.sort_unstable();
-        check_disks(admin, &now, id).await?;
-        let is_running = time_of(&now).0.saturating_sub(voter.last_fetch.0) < SILENT_FOR.as_millis() as i64;
-        let removal = Some(step(voter.directory_id));
-        Ok(Self { id, removal, addition: None, endpoints: Vec::new(), voters, is_running })
+        let is_running = voter
+            .or_else(|| now.observers.iter().filter(|it| it.id == id).max_by_key(|it| it.last_fetch.0))
+            .is_some_and(|node| time_of(&now).0.saturating_sub(node.last_fetch.0) < SILENT_FOR.as_millis() as i64);
+        // A running voter would register again at once. An observer may be only a broker by now.
+        let stays_registered = can_unregister && is_running && voter.is_some();
+        Ok(Self {
+            id,
+            removal: voter.map(|voter| step(voter.directory_id)),
+            addition: None,
+            unregistration: (can_unregister && !stays_registered).then_some(Unregistration { is_done: Some(false) }),
+            endpoints: Vec::new(),
+            voters,
+            is_running,
+            stays_registered,
+        })
     }
 
     async fn change_voters(&mut self, admin: &Admin) -> Result<(), Error> {
@@ -132,14 +168,11 @@ impl VoterPlan {
                 return Err(Error::request(format!("cannot add voter {id}"), error));
             }
         }
-        // A running controller would register again at once.
-        if !self.is_running {
-            let unregister = async || match crate::feature::metadata_version(admin).await? {
-                version if version.has_controller_unregistration() => admin.unregister_controller(id).await,
-                _ => Ok(()),
-            };
-            let subject = format!("removed voter {id}, but cannot unregister it");
-            admin.repeating(unregister).await.map_err(|error| Error::request(subject, error))?;
+        if let Some(step) = &mut self.unregistration {
+            step.is_done = None;
+            let result = admin.repeating(async || admin.unregister_controller(id).await).await;
+            result.map_err(|error| Error::request(format!("cannot unregister controller {id}"), error))?;
+            step.is_done = Some(true);
         }
         Ok(())
     }
@@ -155,7 +188,12 @@ impl Plan for &mut VoterPlan {
             step.as_ref().map_or(PlanValue::None, |step| PlanValue::Text(step.directory_id.to_string()))
         };
         let (old, new) = (directory(&self.removal), directory(&self.addition));
-        (old != new).then(|| Change::new(format!("voter {}", self.id), old, new)).into_iter().collect()
+        let voter = (old != new).then(|| Change::new(format!("voter {}", self.id), old, new));
+        let registered = || PlanValue::Text("registered".to_owned());
+        let unregistration = self.unregistration.iter();
+        let unregistration =
+            unregistration.map(|_| Change::new(format!("controller {}", self.id), registered(), PlanValue::None));
+        voter.into_iter().chain(unregistration).collect()
     }
 
     /// The steps say what was done, also after an error.
@@ -231,11 +269,14 @@ async fn check_disks(admin: &Admin, quorum: &Quorum, id: BrokerId) -> Result<(),
 impl ToJson for VoterPlan {
     fn to_json(&self) -> Value {
         let step = |step: &Step| json!({ "directory_id": step.directory_id.to_string(), "done": step.is_done });
+        let results = self.removal.iter().chain(&self.addition).map(|step| step.is_done);
+        let mut results = results.chain(self.unregistration.iter().map(|step| step.is_done));
         json!({
             "controller": self.id.0,
-            "executed": self.removal.iter().chain(&self.addition).any(|step| step.is_done != Some(false)),
+            "executed": results.any(|is_done| is_done != Some(false)),
             "remove": self.removal.as_ref().map(step),
             "add": self.addition.as_ref().map(step),
+            "unregister": self.unregistration.as_ref().map(|step| json!({ "done": step.is_done })),
             "endpoints": self.endpoints.iter().map(ToString::to_string).collect::<Value>(),
             "new_voters": self.voters.to_json(),
         })
