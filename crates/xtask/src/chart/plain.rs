@@ -24,7 +24,8 @@ const TAKEOVER: &str = "--take-ownership --server-side=false";
 pub(super) fn defaults(ns: &Namespace<'_>) -> Result<()> {
     step("pods are live, but not ready, until they find each other");
     ns.kubelet.state().withholds_dns = true;
-    ns.helm("install", "")?;
+    // The check of the minimums would wait for the cluster.
+    ns.helm("install", "--set checks.cluster=false")?;
     for name in ["milena-0", "milena-1", "milena-2"] {
         let pod = ns.wait_for("a pod has started", || {
             let pod = ns.pod(name)?;

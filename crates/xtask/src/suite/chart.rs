@@ -44,7 +44,7 @@ const CASES: &[(&str, Case)] = &[
     ("a certificate passes the config check until it expires", jobs::expiring_certificate),
     ("Jobs inherit no sidecars or conflicting mounts", jobs::inherited_values),
     ("only a missing absolute name skips the cluster check", jobs::lookup),
-    ("an upgrade neither lowers nor ignores a minimum", jobs::minimums),
+    ("an upgrade or reinstallation neither lowers nor ignores a minimum", jobs::minimums),
     ("a sole controller formats only a new cluster", sole_controller),
     ("removing TLS or authentication requires a value", jobs::security),
     ("a rollback to a rejected revision is rejected too", jobs::rejected_revision),

@@ -50,20 +50,5 @@ for id in $ids; do
         reject "broker $id is not drained; run \`milena cluster drain $id\`, or \`cluster remove\` if its pod is gone"
 done
 
-# rollback.sh handles the minimums of a rollback.
+# check-minimums.sh follows, but rollback.sh handles the minimums of a rollback.
 [[ $mode != --rollback ]] || exit 0
-
-# The cluster's defaults override the pods' minimums, and an upgrade applies only those in `config`. Any other is not
-# raised automatically, because each restart could then stop writes to topics with too few replicas.
-defaults=$(milena config describe broker default --output json --timeout 1m)
-for minimum in $MINIMUMS; do
-    name=${minimum%=*} value=${minimum#*=}
-    current=$(sed -n "/\"name\": \"$name\"/{n;s/[^0-9]//gp}" <<<"$defaults")
-    if ((${current:-$value} > value)); then
-        reject "the values would lower $name from $current to $value; to keep it, set it to $current under config," \
-            "or else first run \`milena config alter broker default --set $minimum\`"
-    elif ((${current:-$value} < value)) && [[ " $EXPLICIT_MINIMUMS " != *" $name "* ]]; then
-        reject "the cluster's $name is $current, but the chart's default is $value; set it under config:" \
-            "$current while topics have fewer than three replicas, then $value"
-    fi
-done

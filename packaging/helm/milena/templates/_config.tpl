@@ -115,7 +115,7 @@ sasl.enabled.mechanisms: SCRAM-SHA-512
 
 {{/*
 The minimums that `config` sets, as JSON. The controller copies both to the cluster's defaults, which then override the
-nodes' own values. check-cluster.sh compares them before an upgrade, and Jobs apply them afterwards.
+nodes' own values. check-minimums.sh compares them with those, and other Jobs apply them afterwards.
 */}}
 {{- define "milena.explicitMinimums" -}}
 {{- pick (default dict .Values.config) "min.insync.replicas" "milena.min.insync.racks" | toJson -}}

@@ -53,12 +53,18 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
-{{/* A script from `files`, as a command whose arguments follow. */}}
+{{/* The text of a script from `files`. */}}
+{{- define "milena.scriptText" -}}
+{{- .root.Files.Get (print "files/" .file) | trimPrefix "# shellcheck shell=bash\n" | trim -}}
+{{- end -}}
+
+{{/* That script as a command whose arguments follow. The Bash in `before` runs first. */}}
 {{- define "milena.script" -}}
 - bash
 - -c
 - |
-  {{- .root.Files.Get (print "files/" .file) | trimPrefix "# shellcheck shell=bash\n" | trim | nindent 2 }}
+  {{- with .before }}{{ nindent 2 . }}{{ end }}
+  {{- include "milena.scriptText" . | nindent 2 }}
 - {{ .file }}
 {{- end -}}
 
@@ -110,6 +116,12 @@ can be read. With `showsLog`, Helm also prints the log of a successful Job.
 {{- define "milena.job" -}}
 {{- $job := set (omit . "set") "set" (include "milena.jobValues" . | fromJson) -}}
 {{- include "milena.jobObject" $job -}}
+{{- end -}}
+
+{{/* A Job's failure policy. With exit code 3, no broker was reachable, as in a restart. Other errors would recur. */}}
+{{- define "milena.retryIfUnreachable" -}}
+- {action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}
+- {action: FailJob, onExitCodes: {operator: NotIn, values: [3]}}
 {{- end -}}
 
 {{/* The values of the set, without those that would break a Job. */}}

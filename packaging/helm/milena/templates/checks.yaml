@@ -43,7 +43,8 @@
 {{- end }}
 
 {{- define "milena.checkClusterCommand" -}}
-{{ include "milena.script" (dict "root" . "file" "check-cluster.sh") }}
+{{- $cluster := include "milena.scriptText" (dict "root" . "file" "check-cluster.sh") -}}
+{{ include "milena.script" (dict "root" . "before" $cluster "file" "check-minimums.sh") }}
 - --timeout={{ int .Values.checks.timeoutSeconds }}s
 {{- range .Values.checks.ignore }}
 - --ignore={{ . }}
@@ -67,4 +68,12 @@
 {{- $_ := set $job "env" (include "milena.checkClusterEnv" .) }}
 ---
 {{ include "milena.job" (merge $job $check) }}
+
+{{- /* On old claims, the cluster's minimums show only once it runs. The provisioning sets them afterwards. */}}
+{{- $job = merge (dict "name" (print .Release.Name "-check-minimums") "hook" "post-install" "retries" 3) $job }}
+{{- $script := dict "root" . "before" (include "milena.waitForBrokers" 1) "file" "check-minimums.sh" }}
+{{- $_ := set $job "command" (include "milena.script" $script) }}
+{{- $_ := set $job "failurePolicy" (include "milena.retryIfUnreachable" .) }}
+---
+{{ include "milena.job" $job }}
 {{- end }}

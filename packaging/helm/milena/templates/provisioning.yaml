@@ -11,12 +11,6 @@ milena user add {{ $user.name }} </etc/milena/users/{{ $index }}
 {{ .root.Values.provisioning }}
 {{- end }}
 
-{{- /* With exit code 3, no broker was reachable, as can happen during a restart. Other errors would recur. */}}
-{{- define "milena.provisioningFailurePolicy" -}}
-- {action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}
-- {action: FailJob, onExitCodes: {operator: NotIn, values: [3]}}
-{{- end }}
-
 {{- define "milena.passwords" -}}
 - name: users
   projected:
@@ -28,10 +22,10 @@ milena user add {{ $user.name }} </etc/milena/users/{{ $index }}
 
 {{- if or .Values.provisioning .Values.auth.users $defaults }}
 {{- $job := dict "root" . "name" (print .Release.Name "-provisioning") "hook" "post-install,post-upgrade" }}
-{{- $job = merge $job (dict "weight" 2 "retries" 3 "set" (include "milena.sets" . | fromJsonArray | first)) }}
+{{- $job = merge $job (dict "weight" 3 "retries" 3 "set" (include "milena.sets" . | fromJsonArray | first)) }}
 {{- $script := include "milena.provisioningScript" (dict "root" . "defaults" $defaults) }}
 {{- $_ := set $job "command" (list "bash" "-euo" "pipefail" "-c" (include "milena.literal" $script) | toYaml) }}
-{{- $_ := set $job "failurePolicy" (include "milena.provisioningFailurePolicy" .) }}
+{{- $_ := set $job "failurePolicy" (include "milena.retryIfUnreachable" .) }}
 {{- if .Values.auth.users }}
 {{- $_ := set $job "mounts" "- {name: users, mountPath: /etc/milena/users, readOnly: true}" }}
 {{- $_ := set $job "volumes" (include "milena.passwords" .) }}

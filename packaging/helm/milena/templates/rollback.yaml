@@ -9,7 +9,7 @@ The provisioning does not run again, because it could restore removed users and 
 {{- $check = merge $check (dict "retries" 0 "set" $set "command" $command "env" (include "milena.checkClusterEnv" .)) }}
 {{ include "milena.job" $check }}
 ---
-{{- $script := .Files.Get "files/rollback.sh" | trimPrefix "# shellcheck shell=bash\n" }}
+{{- $script := include "milena.scriptText" (dict "root" . "file" "rollback.sh") }}
 {{- $script = print (include "milena.waitForBrokers" 1) "\n" $script }}
 {{- $job := dict "root" . "name" (print .Release.Name "-rollback") "hook" "post-rollback" "weight" 0 "retries" 3 }}
 {{- $job = merge $job (dict "set" $set "env" (include "milena.minimumsEnv" .) "showsLog" true) }}

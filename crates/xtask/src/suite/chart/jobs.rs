@@ -174,10 +174,19 @@ pub(super) fn minimums(helm: &Helm) -> Result<()> {
             milena() {{ [[ $1 == config ]] && echo '{defaults:#}' || echo '{cluster:#}'; }}"
         );
         let objects = helm.objects(&format!("controllers: {{replicas: 1}}\n{values}"))?;
-        let Output { status, stderr, .. } = run(helm, &objects, "milena-check-cluster", &stubs)?;
-        let is_expected = rejected.map_or(status.success(), |name| !status.success() && stderr.contains(name));
-        ensure!(is_expected, "with {defaults} and `{values}`, the check ends with {status}: {stderr}");
+        for job in ["milena-check-cluster", "milena-check-minimums"] {
+            let Output { status, stderr, .. } = run(helm, &objects, job, &stubs)?;
+            let is_expected = rejected.map_or(status.success(), |name| !status.success() && stderr.contains(name));
+            ensure!(is_expected, "with {defaults} and `{values}`, {job} ends with {status}: {stderr}");
+        }
     }
+    let objects = helm.objects("config: {min.insync.replicas: 1}")?;
+    let weight = |job: &str| {
+        let job = objects.iter().map(|object| &object["metadata"]).find(|metadata| metadata["name"] == job)?;
+        job["annotations"]["helm.sh/hook-weight"].as_str()?.parse::<i32>().ok()
+    };
+    ensure!(hooks(&objects, "milena-check-minimums") == "post-install", "a reinstallation skips the comparison");
+    ensure!(weight("milena-check-minimums") < weight("milena-provisioning"), "a minimum is lowered before the check");
     Ok(())
 }
 
