@@ -172,7 +172,7 @@ fn a_share_consumer_can_be_stopped_while_a_large_record_fills_its_pipe() {
     let mut child = command.args(&consume).args(["-b", &node.address]).stdout(Stdio::piped()).spawn().unwrap();
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-    assert!(eventually(|| child.try_wait().unwrap()).success());
+    assert_eq!(eventually(|| child.try_wait().unwrap()).code(), Some(1), "the last line is incomplete");
     assert!(node.ok(&consume) == record, "the record is delivered again");
 }
 

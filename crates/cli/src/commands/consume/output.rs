@@ -50,13 +50,8 @@ impl Output {
 impl Channel {
     /// Writes to standard output without blocking the thread, and waits until the reader has read everything. Fails
     /// with `BrokenPipe` if it closes its end before that.
-    pub(super) async fn deliver(self, bytes: &[u8], stdout: &mut dyn Write) -> io::Result<()> {
-        for chunk in bytes.chunks(WRITE_BYTES) {
-            // Any other event makes the write fail.
-            until(|| Ok(!events()?.is_empty())).await?;
-            stdout.write_all(chunk)?;
-            stdout.flush()?;
-        }
+    pub(super) async fn deliver(self, unwritten: &mut &[u8], stdout: &mut dyn Write) -> io::Result<()> {
+        write(unwritten, stdout).await?;
         until(|| self.is_drained()).await
     }
 
@@ -69,6 +64,18 @@ impl Channel {
             Self::UnixSocket => Ok(true),
         }
     }
+}
+
+/// If it is cancelled, `unwritten` has the rest.
+pub(super) async fn write(unwritten: &mut &[u8], stdout: &mut dyn Write) -> io::Result<()> {
+    for chunk in unwritten.chunks(WRITE_BYTES) {
+        // Any other event makes the write fail.
+        until(|| Ok(!events()?.is_empty())).await?;
+        stdout.write_all(chunk)?;
+        stdout.flush()?;
+        *unwritten = &unwritten[chunk.len()..];
+    }
+    Ok(())
 }
 
 /// Fails with `BrokenPipe` if the reader has closed its end.

@@ -10,13 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use client::consumer::{ConsumedRecord, ShareConsumer};
 
 use super::{
     Ending, Run, Stop, of_output,
     output::{self, Channel, Output},
-    print_to,
+    print_to, stopped,
 };
 use crate::{terminal::note, text};
 
@@ -101,14 +101,35 @@ impl Run<'_> {
             if started.elapsed() > POLL_TIME_MAX || print_to(&mut bytes, &mut self.printer, record).await?.is_empty() {
                 break;
             }
+            let mut unwritten = &bytes[..];
             tokio::select! {
                 biased;
-                read = with_note(channel.deliver(&bytes, self.out.raw())) => read.map_err(of_output)?,
-                ending = stop.as_mut() => return Ok(Some(ending?)),
+                read = with_note(channel.deliver(&mut unwritten, self.out.raw())) => read.map_err(of_output)?,
+                ending = stop.as_mut() => {
+                    let ending = ending?;
+                    if (1..bytes.len()).contains(&unwritten.len()) {
+                        self.finish_record(unwritten, ending).await?;
+                    }
+                    return Ok(Some(ending));
+                }
             }
             *read += 1;
         }
         Ok(None)
+    }
+
+    /// The reader would take a part of a record for a whole one, so only a signal may cut it, and that is an error.
+    async fn finish_record(&mut self, mut rest: &[u8], ending: Ending) -> Result<()> {
+        if ending == Ending::TimeIsUp {
+            tokio::select! {
+                biased;
+                written = with_note(output::write(&mut rest, self.out.raw())) => return written.map_err(of_output),
+                signal = stopped() => signal?,
+            }
+        }
+        bail!(
+            "interrupted while printing a record, so the last line is incomplete; the group will get the record again"
+        )
     }
 }
 
