@@ -117,3 +117,16 @@ fn a_column_without_a_single_declared_type_is_converted_if_its_text_is_rejected(
     add_schema(&node, "proto", "protobuf", r#"syntax = "proto3"; message R { bool is_paid = 1; }"#);
     assert_eq!(import(&node, "proto", "isPaid\nTRUE\n"), "{\"is_paid\":true}\n");
 }
+
+#[test]
+fn no_cell_depends_on_an_earlier_row_or_on_whether_its_column_is_declared() {
+    let node = Node::start();
+    let either = json!({ "anyOf": [{ "type": "integer" }, { "type": "string", "pattern": "^[0-9]{5}$" }] });
+    add_schema(&node, "codes", "json", &json!({ "type": "object", "properties": { "c": either } }).to_string());
+    assert_eq!(import(&node, "codes", "c\n7\n12345\n8\n"), "{\"c\":7}\n{\"c\":\"12345\"}\n{\"c\":8}\n");
+
+    let days = json!({ "type": "map", "values": ["null", { "type": "int", "logicalType": "date" }] });
+    add_schema(&node, "days", "avro", &days.to_string());
+    assert_eq!(import(&node, "days", "a,b\n2027-01-31,\n"), "{\"a\":\"2027-01-31\",\"b\":null}\n");
+    assert_eq!(outcome(&node, "produce days --input csv --schema latest", "a\n20270131\n").0, 1);
+}

@@ -15,10 +15,14 @@ use tools_common::schemas::Encoder;
 pub(super) struct TypedRows {
     encoder: Encoder,
     fields: SortedMap<String, Field>,
+    /// The kind of the columns that the schema does not name.
+    other_kind: Kind,
 }
 
 #[derive(Debug)]
 struct Field {
+    declared: Kind,
+    /// The kind of the current row's cell.
     kind: Kind,
     empty: Empty,
     /// Whether `empty` is final. A shape does not tell whether a string may be empty, as that of an enum may not, nor
@@ -36,7 +40,7 @@ enum Kind {
         unix_digits: Option<usize>,
     },
     Text,
-    /// The shape has no single type for the column. The encoder decides between `Text` and `Literal` at the first cell
+    /// The shape has no single type for the column. The encoder decides between `Text` and `Literal` for each cell
     /// that could be either.
     Undecided,
 }
@@ -52,18 +56,18 @@ enum Empty {
 impl TypedRows {
     /// Returns `None` unless the encoder reads plain JSON.
     pub(super) fn new(encoder: Encoder) -> Option<Self> {
-        let fields = fields_of(encoder.shape()?).into_iter().map(|field| {
-            (field.name, Field { kind: Kind::of(&field.shape), empty: Empty::Text, is_settled: !field.is_optional })
-        });
-        Some(Self { encoder, fields: fields.collect() })
+        let (fields, other_kind) = columns_of(encoder.shape()?);
+        let fields =
+            fields.into_iter().map(|field| (field.name, Field::new(Kind::of(&field.shape), field.is_optional)));
+        Some(Self { encoder, fields: fields.collect(), other_kind })
     }
 
     /// The JSON object for a row of column names and cells.
     pub(super) fn object(&mut self, row: &[(&str, &str)]) -> String {
         for (name, _) in row {
-            if !self.fields.contains_key(*name) {
-                let undeclared = Field { kind: Kind::Undecided, empty: Empty::Text, is_settled: true };
-                self.fields.insert((*name).to_owned(), undeclared);
+            match self.fields.get_mut(*name) {
+                Some(field) => field.kind = field.declared,
+                None => _ = self.fields.insert((*name).to_owned(), Field::new(self.other_kind, true)),
             }
         }
         loop {
@@ -112,15 +116,21 @@ impl TypedRows {
     }
 }
 
-fn fields_of(shape: Shape) -> Vec<schema::Field> {
+/// The declared fields, and the kind of any other column.
+fn columns_of(shape: Shape) -> (Vec<schema::Field>, Kind) {
     match shape {
-        Shape::Annotated(inner, _) => fields_of(*inner),
-        Shape::Record(fields) => fields,
-        _ => Vec::new(),
+        Shape::Annotated(inner, _) => columns_of(*inner),
+        Shape::Record(fields) => (fields, Kind::Undecided),
+        Shape::Map(values) => (Vec::new(), Kind::of(&values)),
+        _ => (Vec::new(), Kind::Undecided),
     }
 }
 
 impl Field {
+    fn new(kind: Kind, is_optional: bool) -> Self {
+        Self { declared: kind, kind, empty: Empty::Text, is_settled: !is_optional }
+    }
+
     /// Whether the encoder has yet to decide what such a cell becomes.
     fn is_open(&self, cell: &str) -> bool {
         match self.kind.trim(cell) {
