@@ -293,10 +293,12 @@ async fn fill(
                 say(html!("\n")).await;
             }
         };
-        return Ok(tokio::select! {
-            found = search::browse(cluster, &state.pace, query, &plan.place, NEWEST) => window(&plan, request, &found),
-            () = alive => Html::default(),
-        });
+        let found = tokio::select! {
+            found = search::browse(cluster, &state.pace, query, &plan.place, NEWEST) => found,
+            () = alive => return Ok(Html::default()),
+        };
+        state.check_host(cluster)?;
+        return Ok(window(&plan, request, &found));
     }
     let (events, mut received) = mpsc::channel(4);
     let answering = async {
