@@ -147,13 +147,16 @@ impl Remote {
             (Some(login), ..) | (None, Some(RegistryLogin::Basic(login) | RegistryLogin::Inherited(login)), _) => {
                 Some(basic(login.reveal()))
             }
+            // A Milena registry asks for the cluster's credentials if it rejects a token meant for another registry.
+            (None, None | Some(RegistryLogin::Bearer { .. }), Some(credentials))
+                if self.asked_by.get() == Some(index) && self.is_private(url) =>
+            {
+                authorization(credentials).await?
+            }
             (None, Some(RegistryLogin::Bearer { token, logical_cluster, identity_pool }), _) => {
                 headers.extend(logical_cluster.clone().map(|id| ("target-sr-cluster", id)));
                 headers.extend(identity_pool.clone().map(|id| ("confluent-identity-pool-id", id)));
                 Some(format!("Bearer {}", token.reveal()))
-            }
-            (None, None, Some(credentials)) if self.asked_by.get() == Some(index) && self.is_private(url) => {
-                authorization(credentials).await?
             }
             (None, None, _) => None,
         };
