@@ -11,10 +11,11 @@ use crate::{
 };
 
 /// Files that the tests of a package use, although they are outside it and its dependencies.
-const TEST_INPUTS: [(&str, &[&str]); 6] = [
+const TEST_INPUTS: [(&str, &[&str]); 7] = [
     ("milena", &["docs/", "packaging/", "crates/node/broker/tests/released/", "crates/io/tls/tests/"]),
     ("milena-conformance", &["docs/"]),
     ("milena-fuzz", &["crates/io/tls/tests/"]),
+    ("milena-identity", &["crates/io/tls/tests/"]),
     ("milena-lake", &["crates/node/broker/tests/released/"]),
     ("milena-server", &["crates/node/broker/tests/rules/"]),
     // It checks the links, comments and layering of the whole repository.
