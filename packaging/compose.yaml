@@ -3,7 +3,7 @@
 name: milena
 
 x-node: &node
-  image: milena:0.2.0
+  image: milena:0.3.0
   command: [server, --from-env]
   user: "9092:9092"
   read_only: true

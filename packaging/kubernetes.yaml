@@ -77,7 +77,7 @@ spec:
             matchLabels: {app: "milena"}
       containers:
         - name: milena
-          image: "milena:0.2.0"
+          image: "milena:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             readOnlyRootFilesystem: true
