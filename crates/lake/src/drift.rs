@@ -254,9 +254,10 @@ impl Drift {
     }
 
     fn remember_finished_snapshot(&mut self) {
-        let Some(times) = self.finished_snapshot().map(|it| it.started_at..=it.latest_time()) else { return };
+        let Some(snapshot) = self.finished_snapshot() else { return };
         // Any that overlaps it is the same snapshot, seen before all of its partitions were.
-        let previous = self.finished_before(*times.start()).cloned();
+        let previous = self.finished_before(snapshot.started_at).cloned();
+        let times = snapshot.earliest_time()..=snapshot.latest_time();
         self.finished = previous.into_iter().chain([times]).collect();
     }
 

@@ -19,10 +19,13 @@ struct Run {
     /// The database position of its latest event, and the offset from which all events have had it.
     source_position: String,
     position_start: i64,
+    /// No snapshot survives a restart of the connector, so an event with another value starts a new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    connector_run: Option<u32>,
     /// The timestamps of its first and its latest event.
     started_at: i64,
     ended_at: i64,
-    /// When the run that it replaced has ended, if that had the last marker.
+    /// The timestamp of the latest last marker before it in its partition.
     previous_end: Option<i64>,
     first_marker: Marker,
     /// Whether its latest event has the last marker.
@@ -75,11 +78,12 @@ impl Snapshots {
     pub(super) fn observe(&mut self, at: Position, table: &str, event: Option<SnapshotEvent<'_>>) {
         let (is_next_table, gap) = (self.note_table(table), self.gaps.remove(&at.partition));
         let run = self.runs.get_mut(&at.partition);
-        let Some(SnapshotEvent { marker, position }) = event else {
+        let Some(SnapshotEvent { marker, position, connector_run }) = event else {
             return run.into_iter().for_each(|run| run.is_closed = true);
         };
-        let previous_end = run.as_ref().filter(|run| run.has_last).map(|run| run.ended_at);
-        let starts_snapshot = (marker == Marker::First || previous_end.is_some()) && !is_next_table;
+        let previous_end = run.as_ref().and_then(|run| run.has_last.then_some(run.ended_at).or(run.previous_end));
+        let is_over = run.as_ref().is_some_and(|run| run.has_last || run.connector_run != connector_run);
+        let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
             if run.source_position != position {
                 (run.source_position, run.position_start) = (position.to_owned(), at.offset);
@@ -91,6 +95,7 @@ impl Snapshots {
             start: at.offset,
             source_position: position.to_owned(),
             position_start: at.offset,
+            connector_run,
             started_at: at.timestamp,
             ended_at: at.timestamp,
             previous_end,
@@ -149,23 +154,26 @@ impl Snapshots {
         let earlier_end = others().filter(|run| run.has_last).map(|run| run.ended_at).chain(newest.previous_end).max();
         if newest.first_marker == Marker::Last && others().all(|run| Some(run.ended_at) <= earlier_end) {
             let (runs, has_both_ends) = ([(partition, newest)].into(), newest.may_start_snapshot() && newest.has_last);
-            let (started_at, previous_end) = (newest.started_at, None);
+            let (started_at, previous_end) = (newest.started_at, earlier_end.filter(|end| *end < newest.started_at));
             return Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker: false });
         }
         let may_be_first = |run: &&Run| run.first_marker != Marker::Last && run.may_start_snapshot();
         let first = self.runs.values().filter(may_be_first).max_by_key(|run| run.started_at);
         let start = first.or_else(|| self.runs.values().min_by_key(|run| run.started_at))?;
-        let is_part = |run: &Run| run.ended_at >= start.started_at || run.source_position == start.source_position;
-        let has_end = self.runs.values().any(|run| run.has_last && run.ended_at >= newest.started_at);
-        let runs = all().filter(|(_, run)| is_part(run)).collect();
+        // Without a first marker, the run may have begun in an earlier snapshot, which ended in another partition.
+        let has_first_marker = start.first_marker == Marker::First;
+        let latest_event = self.runs.values().map(|run| run.ended_at).max()?;
         let ends = self.runs.values().flat_map(|run| [run.previous_end, run.has_last.then_some(run.ended_at)]);
-        Some(Snapshot {
-            runs,
-            started_at: start.started_at,
-            previous_end: ends.flatten().filter(|end| *end < start.started_at).max(),
-            has_both_ends: first.is_some() && has_end,
-            has_first_marker: start.first_marker == Marker::First,
-        })
+        let limit = if has_first_marker { start.started_at } else { latest_event };
+        let previous_end = ends.flatten().filter(|end| *end < limit).max();
+        let started_at = previous_end.map_or(start.started_at, |end| start.started_at.max(end + 1));
+        let is_alike =
+            |run: &Run| (&run.source_position, run.connector_run) == (&start.source_position, start.connector_run);
+        let is_part = |run: &Run| run.ended_at >= start.started_at || is_alike(run);
+        let is_end = |run: &Run| run.has_last && run.ended_at >= newest.started_at.max(started_at);
+        let has_both_ends = first.is_some() && self.runs.values().any(is_end);
+        let runs = all().filter(|(_, run)| is_part(run)).collect();
+        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker })
     }
 }
 
@@ -173,7 +181,7 @@ impl Snapshots {
 #[derive(Debug)]
 pub(super) struct Snapshot<'a> {
     runs: BTreeMap<i32, &'a Run>,
-    /// The timestamp of its first event.
+    /// The timestamp of its first event. Without a first marker, that of the partition that started last.
     pub(super) started_at: i64,
     /// The timestamp of an earlier snapshot's last event. It divides a run that spans both.
     pub(super) previous_end: Option<i64>,
@@ -202,6 +210,13 @@ impl Snapshot<'_> {
             let is_start = run.first_marker == Marker::First && run.started_at == self.started_at;
             (*partition, run.start, if is_start { run.start } else { run.position_start })
         })
+    }
+
+    /// No event of the snapshot is older.
+    pub(super) fn earliest_time(&self) -> i64 {
+        let runs = self.runs.values().filter(|run| !self.has_first_marker && Some(run.ended_at) > self.previous_end);
+        let earliest = runs.map(|run| run.started_at).fold(self.started_at, i64::min);
+        self.previous_end.map_or(earliest, |end| earliest.max(end + 1))
     }
 
     pub(super) fn latest_time(&self) -> i64 {

@@ -1,8 +1,11 @@
 //! Change events as Connect's `JsonConverter` writes them, and the problems that they reveal.
 
+mod faults;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use protocol::records::Header;
 use serde_json::{Value, json};
 use tools_common::table_problem::{
     Cause::{self, *},
@@ -37,6 +40,7 @@ struct Logged {
     at: Position,
     key: Option<String>,
     value: String,
+    run_id: String,
 }
 
 /// A database table, and the topic that its connector writes.
@@ -48,13 +52,14 @@ struct Source {
     key: Option<&'static str>,
     columns: Vec<Value>,
     lsn: i64,
+    restarts: u32,
     log: Vec<Logged>,
 }
 
 impl Source {
     fn new(partitions: i32) -> Self {
         let columns = vec![column("id", "int32"), column("a", "string")];
-        Self { partitions, name: ("table", "t"), key: Some("id"), columns, lsn: 0, log: Vec::new() }
+        Self { partitions, name: ("table", "t"), key: Some("id"), columns, lsn: 0, restarts: 0, log: Vec::new() }
     }
 
     fn send(&mut self, op: &str, id: i32, marker: &str) {
@@ -66,7 +71,8 @@ impl Source {
         let partition = id % self.partitions;
         let offset = self.log.iter().filter(|it| it.at.partition == partition).count() as i64;
         let at = Position { partition, offset, timestamp: 1000 + self.log.len() as i64 };
-        self.log.push(Logged { at, key: self.key.map(|name| json!({ name: id }).to_string()), value });
+        let key = self.key.map(|name| json!({ name: id }).to_string());
+        self.log.push(Logged { at, key, value, run_id: self.restarts.to_string() });
     }
 
     fn stream(&mut self, op: &str, ids: &[i32]) {
@@ -77,9 +83,14 @@ impl Source {
     }
 
     fn snapshot(&mut self, ids: &[i32]) {
-        for (index, id) in ids.iter().enumerate() {
-            let marker = if index + 1 == ids.len() { "last" } else { ["first", "true"][index.min(1)] };
-            self.send("r", *id, marker);
+        self.snapshot_of(ids, |_, _| true);
+    }
+
+    /// Sends only the events whose index and key arrive.
+    fn snapshot_of(&mut self, ids: &[i32], arrives: impl Fn(usize, i32) -> bool) {
+        let first = if self.name.0 == "collection" { "true" } else { "first" };
+        for (index, id) in ids.iter().enumerate().filter(|(index, id)| arrives(*index, **id)) {
+            self.send("r", *id, if index + 1 == ids.len() { "last" } else { [first, "true"][index.min(1)] });
         }
     }
 
@@ -134,13 +145,14 @@ impl Table {
     fn commit(&mut self, log: &[Logged]) {
         let (mut classifier, mut decoder) = (Classifier::new(Mode::Debezium), Decoder::default());
         self.change(|tracker, table| {
-            for Logged { at, key, value } in log {
+            for Logged { at, key, value, run_id } in log {
                 if table.next.get(&at.partition).is_some_and(|next| at.offset < *next) {
                     continue;
                 }
                 let Position { partition, offset, timestamp } = *at;
                 let (key, value) = (key.as_ref().map(String::as_bytes), Some(value.as_bytes()));
-                let record = Record { partition, offset, timestamp, key, value, headers: std::iter::empty() };
+                let header = Header { key: b"__debezium.context.runId", value: Some(run_id.as_bytes()) };
+                let record = Record { partition, offset, timestamp, key, value, headers: std::iter::once(header) };
                 let (change, event) = classifier.classify(&record, &mut decoder);
                 tracker.observe(*at, change, &event);
                 match change {
@@ -262,6 +274,7 @@ fn without_a_schema_any_new_field_may_have_a_default() {
         at: Position { partition: 0, offset, timestamp: 0 },
         key: Some(offset.to_string()),
         value: json!({ "after": after, "op": "c" }).to_string(),
+        run_id: String::new(),
     };
     let mut table = Table::default();
     table.commit(&[event(0, json!({ "id": 1, "a": null })), event(1, json!({ "id": 2, "a": { "x": 1 } }))]);
@@ -350,6 +363,17 @@ fn snapshots_at_one_position_show_a_deleted_row_in_a_partition_without_markers()
             table.commit(&source.log);
         }
         assert_eq!((table.problems(), table.current_keys()), (vec![(StaleRows, NotInSnapshot)], Ok(vec![0, 1, 3, 4])));
+    }
+}
+
+#[test]
+fn a_snapshot_after_a_restart_does_not_continue_the_interrupted_one() {
+    for (field, interrupted, ids) in [("collection", &[1, 2, 3][..], &[1, 3, 4][..]), ("table", &[1], &[2])] {
+        let mut source = Source { name: (field, "t"), ..Source::new(1) };
+        source.snapshot_of(&[interrupted, &[9]].concat(), |_, id| id != 9);
+        source.restarts += 1;
+        source.snapshot(ids);
+        assert_eq!(source.synced().problems(), [(StaleRows, NotInSnapshot)], "{field}");
     }
 }
 

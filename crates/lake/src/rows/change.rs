@@ -10,7 +10,7 @@ use super::{
     columns::Type,
     debezium::AFTER,
     decode::{Decoder, Record, RowSink as _},
-    event::{Details, Event, OLD_KEY_HEADER, Probe},
+    event::{Details, Event, OLD_KEY_HEADER, Probe, RUN_ID_HEADER},
     keys,
 };
 
@@ -179,6 +179,10 @@ impl Classifier {
         let key = self.mode.key(record, decoder, &mut self.text);
         let change = operation.on(key.as_ref().map(|key| key.bytes));
         let mut event = self.details.event();
+        if let Some(snapshot) = &mut event.snapshot {
+            let header = record.headers.clone().find(|it| it.key == RUN_ID_HEADER);
+            snapshot.connector_run = header.and_then(|it| it.value).map(protocol::hash::murmur2);
+        }
         if let (Change::Upsert(_) | Change::Delete(_), Some(key)) = (change, key) {
             event.is_key_undecodable = key.is_undecodable;
             event.key_fields = keys::field_names(key.bytes, &mut self.key_fields).then_some(&self.key_fields);

@@ -16,6 +16,9 @@ use super::{
 /// The header of a create event that results from changing a row's key.
 pub(super) const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 
+/// The header whose value changes whenever the connector restarts.
+pub(super) const RUN_ID_HEADER: &[u8] = b"__debezium.context.runId";
+
 const SOURCE: &str = "source";
 
 /// Positions and table names that differ only after this many bytes count as equal.
@@ -40,6 +43,8 @@ pub(crate) struct SnapshotEvent<'a> {
     pub(crate) marker: Marker,
     /// The position in the database's log, as far as the connector reports it.
     pub(crate) position: &'a str,
+    /// A hash of the connector's run ID, which older releases of Debezium do not send.
+    pub(crate) connector_run: Option<u32>,
 }
 
 /// The place of an event in the snapshot of its table.
@@ -96,7 +101,7 @@ impl Details {
         }
         let marker =
             self.marker.map(|it| if self.is_collection && it == Marker::Middle { Marker::Unmarked } else { it });
-        let snapshot = marker.map(|marker| SnapshotEvent { marker, position: &self.position });
+        let snapshot = marker.map(|marker| SnapshotEvent { marker, position: &self.position, connector_run: None });
         let table = self.table.as_ref().filter(|_| self.has_row || self.is_declared);
         Event { snapshot, table_name: &self.table_name, table, ..Event::default() }
     }

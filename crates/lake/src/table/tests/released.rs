@@ -141,7 +141,7 @@ fn the_end_of_a_snapshot_that_a348d4ba_began_does_not_allow_pruning() {
     let table = Table { metadata: Arc::new(builder.build().unwrap().metadata), ..table };
     for (partition, offset) in [(0, 4), (1, 0)] {
         let mut tracker = table.tracker(&Offsets::of(&table.metadata).unwrap()).unwrap();
-        let snapshot = Some(SnapshotEvent { marker: Marker::Last, position: "1" });
+        let snapshot = Some(SnapshotEvent { marker: Marker::Last, position: "1", connector_run: None });
         let event = event::Event { snapshot, ..Default::default() };
         tracker.observe(Position { partition, offset, timestamp: 1 }, Change::Upsert(b"5"), &event);
         assert_eq!(tracker.finish().0.prunable(1).err(), Some(NoSnapshot::Unfinished), "partition {partition}");

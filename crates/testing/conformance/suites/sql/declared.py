@@ -83,8 +83,9 @@ def mongodb_documents(site: Site) -> str:
     expected = [{"most": Decimal("10.25"), "at": "1970-01-01T00:00:00Z", "n": 2}]
     expect("the log", site.rows(query), expected)
     site.run("topic", "trim", "carts", "--before-offset", "3", "--yes")
-    for place in [append, keyed]:
-        expect(f"the table in {place[1]}", site.rows(query, *place), expected)
+    expect("the keyed table", site.rows(query, *keyed), expected)
+    rows, warnings = site.answer(query, *append)
+    expect(f"the append table: {warnings}", (rows, "may be stale" in warnings), (expected, True))
 
     # With capture.mode=change_streams, an update has no document.
     site.write("carts", [event(1, "u", None)])
