@@ -49,8 +49,7 @@ pub(in crate::console) async fn answer(visit: &Visit) -> Result<Response, Failur
     let mut plan = Plan::new(state, request, fields).await?;
     plan.query.is_export = true;
     let collected = timeout(COLLECT_TIMEOUT, plan.collect(state, request)).await;
-    let (records, outcome, neighbours) = collected.map_err(|_| unavailable(TIMED_OUT))?;
-    state.check_host(&plan.cluster)?;
+    let (records, outcome, neighbours) = collected.map_err(|_| unavailable(TIMED_OUT))??;
     Account::current().failure().map_or(Ok(()), Err)?;
     if records.is_empty() {
         return Err(match outcome.gaps.left_out.values().next() {

@@ -59,7 +59,7 @@ async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option
     if query.partitions.is_empty() {
         return Ok(None);
     }
-    let (records, outcome, neighbours) = plan.collect(state, request).await;
+    let (records, outcome, neighbours) = plan.collect(state, request).await?;
     let excerpts = records.iter().flat_map(FoundRecord::excerpts);
     budget::hold(
         excerpts.map(|excerpt| EXCERPT_BYTES + TEXT_COPIES * schema::json::escaped_len(&excerpt.bytes)).sum(),

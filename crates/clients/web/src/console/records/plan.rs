@@ -34,6 +34,8 @@ const EDGES_MAX: usize = 400;
 pub(super) const COLLECT_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) const TIMED_OUT: &str = "The search timed out. Select fewer topics or a shorter time range.";
 
+type Collected = (Vec<FoundRecord>, Outcome, [Option<String>; 2]);
+
 pub(super) struct Plan {
     /// Connections of its own.
     pub(super) cluster: Cluster,
@@ -136,11 +138,13 @@ impl Plan {
     }
 
     /// All records of the page at once, and the result of [`Self::neighbours`].
-    pub(super) async fn collect(
-        &self,
-        state: &State,
-        request: &Request,
-    ) -> (Vec<FoundRecord>, Outcome, [Option<String>; 2]) {
+    pub(super) async fn collect(&self, state: &State, request: &Request) -> Result<Collected, AdminError> {
+        let collected = self.read_page(state, request).await;
+        state.check_host(&self.cluster)?;
+        Ok(collected)
+    }
+
+    async fn read_page(&self, state: &State, request: &Request) -> Collected {
         let Self { cluster, query, .. } = self;
         if !self.is_search {
             let window = search::browse(cluster, &state.pace, query, &self.place, NEWEST).await;
