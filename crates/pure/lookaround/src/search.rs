@@ -54,6 +54,9 @@ enum Job {
     Restore(u32, Option<usize>),
 }
 
+/// Clearing this many slots takes about as long as a step.
+const SLOTS_PER_STEP: usize = 16;
+
 /// For a state and a block of 64 positions, a bit for each position at which a run has tried the state.
 type Tried = BTreeMap<(StateID, usize), u64>;
 
@@ -101,6 +104,8 @@ impl<'a> Search<'a> {
     }
 
     fn start(&mut self, starts: Range<usize>, end: Option<usize>) -> Result<Option<usize>, Exhausted> {
+        // A pattern can have thousands of groups, and a caller can search as many short texts.
+        self.steps += self.slots.len() / SLOTS_PER_STEP;
         self.slots.fill(None);
         self.jobs.clear();
         self.run(self.program.nfa.start_anchored(), starts, Goal { last: None, end })

@@ -41,6 +41,13 @@ fn untried_alternatives_take_no_memory() {
 }
 
 #[test]
+fn a_search_is_charged_for_the_groups_that_it_never_reaches() {
+    let program = program(&format!("x{}", "(a)".repeat(800)));
+    let mut search = program.search("", AMPLE);
+    assert_eq!((search.find(0), search.steps() >= 100), (Ok(None), true));
+}
+
+#[test]
 fn the_captures_of_a_lookahead_last_as_long_as_its_path() {
     let program = program("(?=(?P<first>a))ab|(?=(?P<second>a))ac");
     let mut search = program.search("ac", AMPLE);
