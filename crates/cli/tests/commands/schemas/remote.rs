@@ -212,6 +212,19 @@ fn a_static_token_goes_only_to_the_registry_of_its_file() {
 }
 
 #[test]
+fn a_rejected_token_is_left_out_if_the_registry_needs_none() {
+    for status in ["401 Unauthorized", "403 Forbidden"] {
+        let is_first = Mutex::new(true);
+        let registry = Mock::start(move |mut stream| {
+            let status = if std::mem::take(&mut *is_first.lock().unwrap()) { status } else { EMPTY.0 };
+            _ = write!(stream, "HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]");
+        });
+        let (is_ok, said) = list("bearer.auth.token=hush", "", &format!("--registry {}", registry.url()));
+        assert!(is_ok && registry.take().matches("Bearer hush").count() == 1, "{status}: {said}");
+    }
+}
+
+#[test]
 fn a_redirect_is_reported_without_its_query() {
     let registry = Mock::responding(("307 Temporary Redirect\r\nLocation: /v2/schemas?key=hush", ""));
     let (is_ok, said) = list("", "", &format!("--registry {}", registry.url()));

@@ -70,6 +70,8 @@ pub struct Remote {
     access: Access,
     /// Which of the URLs has asked for the cluster's credentials.
     asked_by: Cell<Option<usize>>,
+    /// Whether the registry has rejected the bearer token, but accepts requests without it.
+    omits_token: Cell<bool>,
     timeout: Duration,
     open: Mutex<Option<(usize, Connection)>>,
     /// The value of `--registry` for a shell, if that option has named the URLs.
@@ -79,8 +81,8 @@ pub struct Remote {
 impl Remote {
     #[must_use]
     pub fn new(urls: Vec<Url>, access: Access, timeout: Duration) -> Self {
-        let (first, asked_by) = Default::default();
-        Self { urls, first, access, asked_by, timeout, open: Mutex::default(), option: None }
+        let (first, asked_by, omits_token) = Default::default();
+        Self { urls, first, access, asked_by, omits_token, timeout, open: Mutex::default(), option: None }
     }
 
     /// The same, for a registry that a suggested command reaches only with this value of `--registry`.
@@ -137,7 +139,8 @@ impl Remote {
     /// The headers that authenticate a request to the URL with this index.
     async fn login_headers(&self, index: usize) -> Result<Vec<(&'static str, String)>, ApiError> {
         let (url, mut headers) = (&self.urls[index], Vec::new());
-        let authorization = match (&url.login, &self.access.login, &self.access.cluster_login) {
+        let login = self.access.login.as_ref().filter(|_| !self.omits_token.get());
+        let authorization = match (&url.login, login, &self.access.cluster_login) {
             (None, Some(RegistryLogin::Inherited(_)), _) if let Some(proxy) = self.plaintext_proxy(url) => {
                 return Err(Code::UNAUTHORIZED.because(format!(
                     "With SASL_INHERIT, the cluster credentials would pass unencrypted through the proxy {proxy}. Use \
@@ -147,10 +150,7 @@ impl Remote {
             (Some(login), ..) | (None, Some(RegistryLogin::Basic(login) | RegistryLogin::Inherited(login)), _) => {
                 Some(basic(login.reveal()))
             }
-            // A Milena registry asks for the cluster's credentials if it rejects a token meant for another registry.
-            (None, None | Some(RegistryLogin::Bearer { .. }), Some(credentials))
-                if self.asked_by.get() == Some(index) && self.is_private(url) =>
-            {
+            (None, None, Some(credentials)) if self.asked_by.get() == Some(index) && self.is_private(url) => {
                 authorization(credentials).await?
             }
             (None, Some(RegistryLogin::Bearer { token, logical_cluster, identity_pool }), _) => {
@@ -234,13 +234,28 @@ impl Remote {
         }
     }
 
-    async fn ask(&self, method: &str, target: &str, body: &str) -> Result<Value, ApiError> {
-        let (mut url, mut reply) = self.send(method, target, body).await?;
+    /// Repeats the request if a Milena registry asks for the cluster's credentials.
+    async fn exchange(&self, method: &str, target: &str, body: &str) -> Result<(&Url, Reply), ApiError> {
+        let (url, reply) = self.send(method, target, body).await?;
         let index = self.urls.iter().position(|one| std::ptr::eq(one, url));
-        let has_cluster_login = self.access.cluster_login.is_some();
-        if reply.challenge == REALM && has_cluster_login && self.asked_by.replace(index) != index {
-            (url, reply) = self.send(method, target, body).await?;
+        if reply.challenge == REALM && self.access.cluster_login.is_some() && self.asked_by.replace(index) != index {
+            return self.send(method, target, body).await;
         }
+        Ok((url, reply))
+    }
+
+    async fn ask(&self, method: &str, target: &str, body: &str) -> Result<Value, ApiError> {
+        let (mut url, mut reply) = self.exchange(method, target, body).await?;
+        let is_denied = |reply: &Reply| matches!(reply.status, 401 | 403);
+        let has_token = matches!(self.access.login, Some(RegistryLogin::Bearer { .. }));
+        // Milena 0.2.0 ignored the token, so a file that works with this registry may have one for another.
+        if is_denied(&reply) && has_token && !self.omits_token.replace(true) {
+            match self.exchange(method, target, body).await? {
+                (_, retried) if is_denied(&retried) => self.omits_token.set(false),
+                accepted => (url, reply) = accepted,
+            }
+        }
+        let has_cluster_login = self.access.cluster_login.is_some();
         if let Some(redirect) = reply.redirect() {
             return Err(Code::UNREACHABLE.because(format!("The registry at {url} {redirect}.")));
         }
