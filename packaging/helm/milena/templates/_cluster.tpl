@@ -63,9 +63,14 @@ matchExpressions:
 {{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ toString . }}{{ end -}}
 {{- end -}}
 
-{{/* Bash that waits until a controller is active and this many brokers have joined. */}}
+{{/*
+Bash that waits until a controller is active and this many brokers have joined. The controller applies topic rules only
+after it has placed the replicas, so their rejection proves that too.
+*/}}
 {{- define "milena.waitForBrokers" -}}
-until milena topic create milena-provisioning --replication-factor {{ . }} --dry-run --if-not-exists; do
+until probe=$(milena topic create milena-provisioning --replication-factor {{ . }} --dry-run --if-not-exists 2>&1) ||
+    [[ $probe == *milena.topic.@(limits|name.pattern)* ]]; do
+    echo "$probe" >&2
     sleep 5
 done
 {{- end -}}

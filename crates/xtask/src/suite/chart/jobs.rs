@@ -273,5 +273,11 @@ pub(super) fn retries(helm: &Helm) -> Result<()> {
     ensure!(list(rules).contains(&rule), "a failing script would run again");
     let status = run(helm, &objects, "milena-provisioning", "milena() { [[ $2 != list ]] || return 3; }")?.status;
     ensure!(status.code() == Some(3), "the script hides the command's exit code: {status}");
+    for (error, is_ready) in [("milena.topic.limits", true), ("milena.topic.name.pattern", true), ("2 brokers", false)]
+    {
+        let stubs = format!("sleep() {{ exit 9; }}; milena() {{ [[ $2 != create ]] || ! echo {error} >&2; }}");
+        let status = run(helm, &objects, "milena-provisioning", &stubs)?.status;
+        ensure!(status.success() == is_ready, "after an error about {error}, the script ends with {status}");
+    }
     Ok(())
 }
