@@ -1,10 +1,10 @@
-//! Regular expressions for the names of topics, in the language of RE2/J, which Apache Kafka uses.
+//! Regular expressions for topic names and transactional IDs, in the language of RE2/J, which Apache Kafka uses.
 //!
 //! The `regex` crate reads another language: it refuses some of these expressions and gives a different meaning to
 //! others. So [`parser`] reads RE2/J's syntax, and `regex-automata` runs the result.
 //!
-//! Topic names are ASCII, which keeps this small: a class is a set of 128 characters, and anything that could only
-//! match other characters, such as Greek letters or line breaks, matches nothing.
+//! A transactional ID can be any text. Topic names are ASCII, so their classes leave out all other characters, which
+//! makes the compiled expression much smaller.
 //!
 //! Clients choose the expressions, so time and memory are bounded: the size of an expression is limited, and matching
 //! takes linear time.
@@ -17,13 +17,15 @@ use regex_automata::{
     nfa::thompson::{self, WhichCaptures},
 };
 
-use self::parser::Parser;
+use self::{class::Alphabet, parser::Parser};
 
 mod class;
 mod parser;
 
-/// The most memory that a compiled expression takes.
+/// The most memory that a compiled expression for topic names takes.
 const SIZE_LIMIT: usize = 1 << 20;
+/// The same for any text, where a single `\pL` takes tens of kilobytes.
+const UNICODE_SIZE_LIMIT: usize = 10 << 20;
 /// The memory for states that matching has visited. When it is full, it is cleared.
 const CACHE_SIZE: usize = 4 << 20;
 /// After this many clearings, the expression counts as too complex.
@@ -80,11 +82,20 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Compiles an expression.
-    pub fn new(expression: &str) -> Result<Self, PatternError> {
-        let parsed = Parser::parse(expression)?;
+    /// Compiles an expression that is only matched against topic names.
+    pub fn for_topics(expression: &str) -> Result<Self, PatternError> {
+        Self::compile(expression, Alphabet::TopicNames, SIZE_LIMIT)
+    }
+
+    /// Compiles an expression for texts with any characters, such as transactional IDs.
+    pub fn for_any_text(expression: &str) -> Result<Self, PatternError> {
+        Self::compile(expression, Alphabet::Unicode, UNICODE_SIZE_LIMIT)
+    }
+
+    fn compile(expression: &str, alphabet: Alphabet, size_limit: usize) -> Result<Self, PatternError> {
+        let parsed = Parser::parse(expression, alphabet)?;
         let config =
-            thompson::Config::new().utf8(false).which_captures(WhichCaptures::None).nfa_size_limit(Some(SIZE_LIMIT));
+            thompson::Config::new().utf8(false).which_captures(WhichCaptures::None).nfa_size_limit(Some(size_limit));
         let nfa = thompson::Compiler::new().configure(config).build_from_hir(&parsed);
         let config = DFA::config()
             .cache_capacity(CACHE_SIZE)

@@ -38,7 +38,7 @@ pub(crate) fn handle(
     let producers = request.producer_id_filters.iter().copied().collect::<SortedSet<_>>();
     let refused = |error_code| ListTransactionsResponse { error_code, ..ListTransactionsResponse::default() };
     let pattern = request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
-    let Ok(pattern) = pattern.map(|pattern| Pattern::new(&pattern.to_text())).transpose() else {
+    let Ok(pattern) = pattern.map(|pattern| Pattern::for_any_text(&pattern.to_text())).transpose() else {
         return refused(ErrorCode::INVALID_REGULAR_EXPRESSION).into();
     };
     let (matcher, is_too_complex) = (RefCell::new(pattern.as_ref().map(Pattern::matcher)), Cell::new(false));

@@ -1,242 +1,171 @@
-//! Sets of ASCII characters.
+//! Sets of characters.
+//!
+//! The Unicode tables are those of `regex-syntax`, which also know the characters that are newer than RE2/J's.
 
-use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir};
+use std::sync::LazyLock;
 
-/// A set of ASCII characters; each has a bit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Set(pub u128);
+use protocol::sorted::SortedMap;
+use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
 
-/// Characters outside of ASCII that differ from an ASCII letter only by their case: ſ and the Kelvin sign.
-const FOREIGN: [(u32, u8); 2] = [(0x17f, b's'), (0x212a, b'k')];
+use super::PatternError;
 
-impl Set {
-    /// Every character.
-    pub(super) const ALL: Self = Self(u128::MAX);
+/// How many ranges the sets of one expression may process. Three bytes, `\pL`, stand for hundreds.
+const MOST_WORK: usize = 1 << 20;
 
-    /// The characters for which `contains` is true.
-    pub(super) fn of(contains: fn(&u8) -> bool) -> Self {
-        Self((0..128u8).filter(contains).fold(0, |set, character| set | 1 << character))
-    }
+const POSIX_NAMES: &str = "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
+/// The categories and scripts of RE2/J, which rejects the other names that `regex-syntax` knows.
+const UNICODE_NAMES: &str = "Any Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopomofo Brahmi Braille Buginese \
+    Buhid C Canadian_Aboriginal Carian Cc Cf Cham Cherokee Co Common Coptic Cs Cuneiform Cypriot Cyrillic Deseret \
+    Devanagari Egyptian_Hieroglyphs Ethiopic Georgian Glagolitic Gothic Greek Gujarati Gurmukhi Han Hangul Hanunoo \
+    Hebrew Hiragana Imperial_Aramaic Inherited Inscriptional_Pahlavi Inscriptional_Parthian Javanese Kaithi Kannada \
+    Katakana Kayah_Li Kharoshthi Khmer L Lao Latin Lepcha Limbu Linear_B Lisu Ll Lm Lo Lt Lu Lycian Lydian M Malayalam \
+    Mandaic Mc Me Meetei_Mayek Mn Mongolian Myanmar N Nd New_Tai_Lue Nko Nl No Ogham Ol_Chiki Old_Italic Old_Persian \
+    Old_South_Arabian Old_Turkic Oriya Osmanya P Pc Pd Pe Pf Phags_Pa Phoenician Pi Po Ps Rejang Runic S Samaritan \
+    Saurashtra Sc Shavian Sinhala Sk Sm So Sundanese Syloti_Nagri Syriac Tagalog Tagbanwa Tai_Le Tai_Tham Tai_Viet \
+    Tamil Telugu Thaana Thai Tibetan Tifinagh Ugaritic Unknown Vai Yi Z Zl Zp Zs";
 
-    /// A range of code points, ends included. With `fold`, it includes the other case of each letter.
-    pub(super) fn range(first: u32, last: u32, fold: bool) -> Self {
-        let up_to = |end: u32| if end >= 128 { u128::MAX } else { (1 << end) - 1 };
-        let set = Self(up_to(last.saturating_add(1)) & !up_to(first));
-        if !fold {
-            return set;
+/// A named class, and the same if case is ignored.
+type Named = [ClassUnicode; 2];
+
+static POSIX: LazyLock<SortedMap<&str, Named>> =
+    LazyLock::new(|| POSIX_NAMES.split(' ').map(|name| (name, named(&format!("[[:{name}:]]")))).collect());
+/// Unlike `[:space:]`, `\s` lacks the vertical tab.
+static SPACE: LazyLock<Named> = LazyLock::new(|| named(r"[\t\n\f\r ]"));
+static UNICODE: LazyLock<SortedMap<&str, Named>> = LazyLock::new(|| {
+    let class = |name| match name {
+        "Cs" => [ClassUnicode::empty(), ClassUnicode::empty()],
+        // The classes of RE2/J never contain unassigned code points.
+        "Unknown" => named(r"\p{Co}"),
+        "C" => named(r"[\pC--\p{Cn}]"),
+        // RE2/J knows the other cases of only these lowercase letters.
+        "Ll" => [parse(r"\p{Ll}"), parse(r"\p{Ll}|(?i:[ksßåǆǉǌǳβεθικμπρσφωṡ])")],
+        _ => named(&format!(r"\p{{{name}}}")),
+    };
+    UNICODE_NAMES.split(' ').map(|name| (name, class(name))).collect()
+});
+
+/// The characters that have another case.
+static CASED: LazyLock<ClassUnicode> = LazyLock::new(|| parse(r"\p{Changes_When_Casemapped}"));
+/// The cases of ASCII letters, which include ſ and the Kelvin sign.
+static CASED_ASCII: LazyLock<ClassUnicode> = LazyLock::new(|| parse("(?i)[a-z]"));
+
+/// A constant class, in the syntax of `regex-syntax`.
+fn parse(class: &str) -> ClassUnicode {
+    match regex_syntax::parse(class).map(Hir::into_kind) {
+        Ok(HirKind::Class(Class::Unicode(set))) => set,
+        Ok(HirKind::Literal(one)) => {
+            ClassUnicode::new(String::from_utf8_lossy(&one.0).chars().map(|one| ClassUnicodeRange::new(one, one)))
         }
-        let foreign = FOREIGN.iter().filter(|(code, _)| (first..=last).contains(code));
-        foreign.fold(set, |set, (_, letter)| set.or(Self(1 << letter))).folded()
-    }
-
-    /// With the other case of each letter.
-    pub(super) fn folded(self) -> Self {
-        let letters = |first: u8| 0x03ff_ffff_u128 << first;
-        let (upper, lower) = (self.0 & letters(b'A'), self.0 & letters(b'a'));
-        Self(self.0 | upper << 32 | lower >> 32)
-    }
-
-    pub(super) const fn or(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-
-    pub(super) const fn not(self) -> Self {
-        Self(!self.0)
-    }
-
-    /// As an expression that matches one of the characters.
-    pub(super) fn to_hir(self) -> Hir {
-        let characters = (0..128u8).filter(|character| self.0 >> character & 1 == 1);
-        Hir::class(Class::Bytes(ClassBytes::new(
-            characters.map(|character| ClassBytesRange::new(character, character)),
-        )))
+        other => unreachable!("{class} is {other:?}"),
     }
 }
 
-/// `\d`, `\s` and `\w`, and in upper case everything else.
-pub(super) fn perl(name: char) -> Option<Set> {
-    let set = match name.to_ascii_lowercase() {
-        'd' => Set::of(u8::is_ascii_digit),
-        's' => Set::of(u8::is_ascii_whitespace),
-        'w' => word(),
-        _ => return None,
-    };
-    Some(if name.is_ascii_uppercase() { set.not() } else { set })
+fn named(class: &str) -> Named {
+    let set = parse(class);
+    let mut folded = other_cases(&set, &CASED);
+    folded.union(&set);
+    [set, folded]
 }
 
-fn word() -> Set {
-    Set::of(u8::is_ascii_alphanumeric).or(Set(1 << b'_'))
+/// All cases of the characters that are in both sets. Folding all of `set` would visit up to a million characters.
+fn other_cases(set: &ClassUnicode, cased: &ClassUnicode) -> ClassUnicode {
+    let mut cases = set.clone();
+    cases.intersect(cased);
+    cases.case_fold_simple();
+    cases
 }
 
-/// `[:alpha:]`, by its name, which may begin with `^`.
-pub(super) fn posix(name: &str, fold: bool) -> Option<Set> {
-    let (positive, negated) = name.strip_prefix('^').map_or((name, false), |name| (name, true));
-    let set = match positive {
-        "alnum" => Set::of(u8::is_ascii_alphanumeric),
-        "alpha" => Set::of(u8::is_ascii_alphabetic),
-        "ascii" => Set::ALL,
-        "blank" => Set(1 << b' ' | 1 << b'\t'),
-        "cntrl" => Set::of(u8::is_ascii_control),
-        "digit" => Set::of(u8::is_ascii_digit),
-        "graph" => Set::of(u8::is_ascii_graphic),
-        "lower" => Set::of(u8::is_ascii_lowercase),
-        "print" => Set::of(u8::is_ascii_graphic).or(Set(1 << b' ')),
-        "punct" => Set::of(u8::is_ascii_punctuation),
-        // Unlike `\s`, with the vertical tab.
-        "space" => Set::of(u8::is_ascii_whitespace).or(Set(1 << 0x0b)),
-        "upper" => Set::of(u8::is_ascii_uppercase),
-        "word" => word(),
-        "xdigit" => Set::of(u8::is_ascii_hexdigit),
-        _ => return None,
-    };
-    let set = if fold { set.folded() } else { set };
-    Some(if negated { set.not() } else { set })
+/// The characters that the matched texts can contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Alphabet {
+    /// ASCII, and never a line break.
+    TopicNames,
+    Unicode,
 }
 
-/// `\p{Lu}`, by its name, which may begin with `^`.
-pub(super) fn unicode(name: &str, fold: bool) -> Option<Set> {
-    let (positive, negated) = name.strip_prefix('^').map_or((name, false), |name| (name, true));
-    let characters = |characters: &str| Set(characters.bytes().fold(0, |set, character| set | 1 << character));
-    let letters = Set::of(u8::is_ascii_alphabetic);
-    let set = match positive {
-        "Any" => Set::ALL,
-        "L" | "Latin" => letters,
-        "Common" => letters.not(),
-        "Lu" if fold => letters,
-        "Lu" => Set::of(u8::is_ascii_uppercase),
-        // RE2/J knows only these two upper-case letters as variants of the lower-case ones.
-        "Ll" if fold => Set::of(u8::is_ascii_lowercase).or(characters("KS")),
-        "Ll" => Set::of(u8::is_ascii_lowercase),
-        "N" | "Nd" => Set::of(u8::is_ascii_digit),
-        "C" | "Cc" => Set::of(u8::is_ascii_control),
-        "Z" | "Zs" => characters(" "),
-        "P" => characters("!\"#%&'()*,-./:;?@[\\]_{}"),
-        "Pc" => characters("_"),
-        "Pd" => characters("-"),
-        "Ps" => characters("([{"),
-        "Pe" => characters(")]}"),
-        "Po" => characters("!\"#%&'*,./:;?@\\"),
-        "S" => characters("$+<=>^`|~"),
-        "Sc" => characters("$"),
-        "Sk" => characters("^`"),
-        "Sm" => characters("+<=>|~"),
-        _ if OTHERS.contains(&positive) => Set::default(),
-        _ => return None,
-    };
-    Some(if negated { set.not() } else { set })
+/// Builds the sets of one expression. They contain only characters of the alphabet.
+pub(super) struct Sets {
+    all: ClassUnicode,
+    cased: &'static ClassUnicode,
+    /// `None` for ASCII, whose sets are always small.
+    work_left: Option<usize>,
 }
 
-/// The categories and scripts of RE2/J without ASCII characters.
-const OTHERS: &[&str] = &[
-    "Arabic",
-    "Armenian",
-    "Avestan",
-    "Balinese",
-    "Bamum",
-    "Batak",
-    "Bengali",
-    "Bopomofo",
-    "Brahmi",
-    "Braille",
-    "Buginese",
-    "Buhid",
-    "Canadian_Aboriginal",
-    "Carian",
-    "Cf",
-    "Cham",
-    "Cherokee",
-    "Co",
-    "Coptic",
-    "Cs",
-    "Cuneiform",
-    "Cypriot",
-    "Cyrillic",
-    "Deseret",
-    "Devanagari",
-    "Egyptian_Hieroglyphs",
-    "Ethiopic",
-    "Georgian",
-    "Glagolitic",
-    "Gothic",
-    "Greek",
-    "Gujarati",
-    "Gurmukhi",
-    "Han",
-    "Hangul",
-    "Hanunoo",
-    "Hebrew",
-    "Hiragana",
-    "Imperial_Aramaic",
-    "Inherited",
-    "Inscriptional_Pahlavi",
-    "Inscriptional_Parthian",
-    "Javanese",
-    "Kaithi",
-    "Kannada",
-    "Katakana",
-    "Kayah_Li",
-    "Kharoshthi",
-    "Khmer",
-    "Lao",
-    "Lepcha",
-    "Limbu",
-    "Linear_B",
-    "Lisu",
-    "Lm",
-    "Lo",
-    "Lt",
-    "Lycian",
-    "Lydian",
-    "M",
-    "Malayalam",
-    "Mandaic",
-    "Mc",
-    "Me",
-    "Meetei_Mayek",
-    "Mn",
-    "Mongolian",
-    "Myanmar",
-    "New_Tai_Lue",
-    "Nko",
-    "Nl",
-    "No",
-    "Ogham",
-    "Ol_Chiki",
-    "Old_Italic",
-    "Old_Persian",
-    "Old_South_Arabian",
-    "Old_Turkic",
-    "Oriya",
-    "Osmanya",
-    "Pf",
-    "Phags_Pa",
-    "Phoenician",
-    "Pi",
-    "Rejang",
-    "Runic",
-    "Samaritan",
-    "Saurashtra",
-    "Shavian",
-    "Sinhala",
-    "So",
-    "Sundanese",
-    "Syloti_Nagri",
-    "Syriac",
-    "Tagalog",
-    "Tagbanwa",
-    "Tai_Le",
-    "Tai_Tham",
-    "Tai_Viet",
-    "Tamil",
-    "Telugu",
-    "Thaana",
-    "Thai",
-    "Tibetan",
-    "Tifinagh",
-    "Ugaritic",
-    "Unknown",
-    "Vai",
-    "Yi",
-    "Zl",
-    "Zp",
-];
+impl Sets {
+    pub(super) fn new(alphabet: Alphabet) -> Self {
+        let (last, cased, work_left) = match alphabet {
+            Alphabet::TopicNames => ('\x7f', &*CASED_ASCII, None),
+            Alphabet::Unicode => (char::MAX, &*CASED, Some(MOST_WORK)),
+        };
+        Self { all: ClassUnicode::new([ClassUnicodeRange::new('\0', last)]), cased, work_left }
+    }
+
+    fn spend(&mut self, work: usize) -> Result<(), PatternError> {
+        if let Some(left) = &mut self.work_left {
+            *left = left.checked_sub(work).ok_or(PatternError::TooLarge)?;
+        }
+        Ok(())
+    }
+
+    /// The characters of the alphabet that are in `set`, or with `negated`, those that are not.
+    pub(super) fn select(&mut self, set: &ClassUnicode, negated: bool) -> Result<ClassUnicode, PatternError> {
+        self.spend(set.ranges().len())?;
+        let mut selected = self.all.clone();
+        if negated {
+            selected.difference(set);
+        } else {
+            selected.intersect(set);
+        }
+        Ok(selected)
+    }
+
+    pub(super) fn add(&mut self, set: &mut ClassUnicode, other: &ClassUnicode) -> Result<(), PatternError> {
+        set.union(other);
+        self.spend(set.ranges().len())
+    }
+
+    /// A range of code points, ends included. With `fold`, it includes the other cases of each letter.
+    pub(super) fn range(&mut self, first: u32, last: u32, fold: bool) -> Result<ClassUnicode, PatternError> {
+        // No text contains surrogates.
+        let (first, last) = (char::from_u32(first).unwrap_or('\u{e000}'), char::from_u32(last).unwrap_or('\u{d7ff}'));
+        let mut set = ClassUnicode::new((first <= last).then(|| ClassUnicodeRange::new(first, last)));
+        if fold {
+            let cases = other_cases(&set, self.cased);
+            self.spend(cases.iter().map(ClassUnicodeRange::len).sum())?;
+            set.union(&cases);
+        }
+        self.select(&set, false)
+    }
+
+    /// `\d`, `\s` and `\w`, and in upper case everything else.
+    pub(super) fn perl(&mut self, name: char, fold: bool) -> Result<Option<ClassUnicode>, PatternError> {
+        let class = match name.to_ascii_lowercase() {
+            'd' => POSIX.get("digit"),
+            's' => Some(&*SPACE),
+            'w' => POSIX.get("word"),
+            _ => None,
+        };
+        class.map(|class| self.select(&class[usize::from(fold)], name.is_ascii_uppercase())).transpose()
+    }
+
+    /// `[:alpha:]`, by its name, which may begin with `^`.
+    pub(super) fn posix(&mut self, name: &str, fold: bool) -> Result<ClassUnicode, PatternError> {
+        self.look_up(&POSIX, name, fold, false)
+    }
+
+    /// `\p{Lu}`, or with `negated` `\P{Lu}`, by its name, which may begin with `^`.
+    pub(super) fn unicode(&mut self, name: &str, fold: bool, negated: bool) -> Result<ClassUnicode, PatternError> {
+        self.look_up(&UNICODE, name, fold, negated)
+    }
+
+    fn look_up(
+        &mut self,
+        classes: &SortedMap<&str, Named>,
+        name: &str,
+        fold: bool,
+        negated: bool,
+    ) -> Result<ClassUnicode, PatternError> {
+        let (name, negated) = name.strip_prefix('^').map_or((name, negated), |name| (name, !negated));
+        self.select(&classes.get(name).ok_or(PatternError::InvalidCharRange)?[usize::from(fold)], negated)
+    }
+}

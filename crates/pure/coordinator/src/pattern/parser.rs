@@ -3,11 +3,11 @@
 //! The parser has a stack of its own, so that no expression can exhaust the thread's.
 
 use protocol::sorted::SortedSet;
-use regex_syntax::hir::{Hir, Look, Repetition};
+use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, Look, Repetition};
 
 use super::{
     PatternError,
-    class::{self, Set},
+    class::{Alphabet, Sets},
 };
 
 /// How deeply repetitions and alternatives may nest. Compiling is recursive.
@@ -18,11 +18,20 @@ const MOST_REPEATS: u32 = 1_000;
 /// A part of an expression, with its nesting depth.
 struct Part(Hir, usize);
 
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    /// `(?i)`: case is ignored.
+    fold: bool,
+    /// `(?m)`: `^` and `$` also match at line breaks.
+    multiline: bool,
+    /// `(?s)`: `.` also matches a line break.
+    dot_all: bool,
+}
+
 /// An open group.
 #[derive(Default)]
 struct Group {
-    /// Whether case was ignored outside of it.
-    fold_outside: bool,
+    flags_outside: Flags,
     /// The alternatives before the current one.
     alternatives: Vec<Part>,
     /// The parts of the current alternative.
@@ -47,18 +56,26 @@ impl Group {
 
 pub(super) struct Parser<'a> {
     rest: &'a str,
-    /// Whether case is ignored, as after `(?i)`. The other flags make no difference for topic names.
-    fold: bool,
+    flags: Flags,
+    /// Whether texts can have line breaks. If not, `(?m)` and `(?s)` make no difference, and the cheaper form is used.
+    has_lines: bool,
+    sets: Sets,
     /// The open groups. The first is the expression itself.
     groups: Vec<Group>,
     names: SortedSet<&'a str>,
 }
 
 impl<'a> Parser<'a> {
-    /// Returns an expression that matches only whole names.
-    pub(super) fn parse(expression: &'a str) -> Result<Hir, PatternError> {
-        let mut parser =
-            Self { rest: expression, fold: false, groups: vec![Group::default()], names: SortedSet::new() };
+    /// Returns an expression that matches only whole texts.
+    pub(super) fn parse(expression: &'a str, alphabet: Alphabet) -> Result<Hir, PatternError> {
+        let mut parser = Self {
+            rest: expression,
+            flags: Flags::default(),
+            has_lines: alphabet == Alphabet::Unicode,
+            sets: Sets::new(alphabet),
+            groups: vec![Group::default()],
+            names: SortedSet::new(),
+        };
         let mut after_repetition = false;
         while let Some(next) = parser.next() {
             after_repetition = parser.part(next, after_repetition)?;
@@ -91,10 +108,15 @@ impl<'a> Parser<'a> {
         self.group().parts.push(Part(part, 0));
     }
 
-    fn literal(&mut self, character: char) {
-        let code = u32::from(character);
-        let part = Set::range(code, code, self.fold).to_hir();
-        self.push(part);
+    fn push_set(&mut self, set: ClassUnicode) {
+        // Ranges of bytes take less memory.
+        self.push(Hir::class(set.to_byte_class().map_or(Class::Unicode(set), Class::Bytes)));
+    }
+
+    fn literal(&mut self, code: u32) -> Result<(), PatternError> {
+        let set = self.sets.range(code, code, self.flags.fold)?;
+        self.push_set(set);
+        Ok(())
     }
 
     /// Reads what begins with this character. Returns whether a repetition must not follow.
@@ -107,17 +129,23 @@ impl<'a> Parser<'a> {
                     return Err(PatternError::UnexpectedParenthesis);
                 }
                 let group = self.groups.pop().expect("there are two");
-                self.fold = group.fold_outside;
+                self.flags = group.flags_outside;
                 let part = group.end();
                 self.group().parts.push(part);
             }
             '|' => self.group().end_alternative(),
+            '^' if self.has_lines && self.flags.multiline => self.push(Hir::look(Look::StartLF)),
+            '$' if self.has_lines && self.flags.multiline => self.push(Hir::look(Look::EndLF)),
             '^' => self.push(Hir::look(Look::Start)),
             '$' => self.push(Hir::look(Look::End)),
-            '.' => self.push(Set::ALL.to_hir()),
+            '.' => {
+                let excluded = (self.has_lines && !self.flags.dot_all).then(|| ClassUnicodeRange::new('\n', '\n'));
+                let set = self.sets.select(&ClassUnicode::new(excluded), true)?;
+                self.push_set(set);
+            }
             '[' => {
                 let set = self.class()?;
-                self.push(set.to_hir());
+                self.push_set(set);
             }
             '*' | '+' | '?' | '{' => {
                 let range = match first {
@@ -129,23 +157,23 @@ impl<'a> Parser<'a> {
                 match range {
                     Some((min, max)) => self.repeat(min, max, after_repetition)?,
                     // RE2/J allows no repetition after it either.
-                    None => self.literal('{'),
+                    None => self.literal('{'.into())?,
                 }
                 return Ok(true);
             }
             '\\' => self.escape()?,
-            other => self.literal(other),
+            other => self.literal(other.into())?,
         }
         Ok(false)
     }
 
     fn open(&mut self) {
-        self.groups.push(Group { fold_outside: self.fold, ..Group::default() });
+        self.groups.push(Group { flags_outside: self.flags, ..Group::default() });
     }
 
     /// Repeats the last part.
     fn repeat(&mut self, min: u32, max: Option<u32>, after_repetition: bool) -> Result<(), PatternError> {
-        // For whole names, it does not matter whether a repetition is greedy.
+        // For whole texts, it does not matter whether a repetition is greedy.
         self.skip("?");
         if after_repetition {
             return Err(PatternError::InvalidRepeatOperator);
@@ -187,17 +215,19 @@ impl<'a> Parser<'a> {
             self.open();
             return if self.names.insert(name) { Ok(()) } else { Err(PatternError::DuplicateNamedCapture) };
         }
-        let (mut fold, mut on, mut any) = (self.fold, true, false);
+        let (mut flags, mut on, mut any) = (self.flags, true, false);
         loop {
             match self.next() {
-                Some('i') => (fold, any) = (on, true),
-                Some('m' | 's' | 'U') => any = true,
+                Some('i') => (flags.fold, any) = (on, true),
+                Some('m') => (flags.multiline, any) = (on, true),
+                Some('s') => (flags.dot_all, any) = (on, true),
+                Some('U') => any = true,
                 Some('-') if on => (on, any) = (false, false),
                 Some(end @ (':' | ')')) if on || any => {
                     if end == ':' {
                         self.open();
                     }
-                    self.fold = fold;
+                    self.flags = flags;
                     return Ok(());
                 }
                 _ => return Err(PatternError::InvalidPerlOperator),
@@ -208,14 +238,13 @@ impl<'a> Parser<'a> {
     /// Reads what follows a backslash outside of a class.
     fn escape(&mut self) -> Result<(), PatternError> {
         if let Some(set) = self.escaped_class()? {
-            self.push(set.to_hir());
+            self.push_set(set);
             return Ok(());
         }
         if self.skip("Q") {
             let (literal, rest) = self.rest.split_once("\\E").unwrap_or((self.rest, ""));
             self.rest = rest;
-            literal.chars().for_each(|character| self.literal(character));
-            return Ok(());
+            return literal.chars().try_for_each(|character| self.literal(character.into()));
         }
         let look = match self.rest.chars().next() {
             Some('A') => Look::Start,
@@ -224,9 +253,7 @@ impl<'a> Parser<'a> {
             Some('B') => Look::WordAsciiNegate,
             _ => {
                 let code = self.escaped_character()?;
-                let part = Set::range(code, code, self.fold).to_hir();
-                self.push(part);
-                return Ok(());
+                return self.literal(code);
             }
         };
         self.next();
@@ -235,10 +262,10 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads `d` or `p{Greek}` after a backslash, if such a class follows.
-    fn escaped_class(&mut self) -> Result<Option<Set>, PatternError> {
+    fn escaped_class(&mut self) -> Result<Option<ClassUnicode>, PatternError> {
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         if !matches!(first, 'p' | 'P') {
-            let set = class::perl(first);
+            let set = self.sets.perl(first, self.flags.fold)?;
             if set.is_some() {
                 self.next();
             }
@@ -254,8 +281,7 @@ impl<'a> Parser<'a> {
             }
             letter => &rest[..letter.len_utf8()],
         };
-        let set = class::unicode(name, self.fold).ok_or(PatternError::InvalidCharRange)?;
-        Ok(Some(if first == 'P' { set.not() } else { set }))
+        self.sets.unicode(name, self.flags.fold, first == 'P').map(Some)
     }
 
     /// Reads a character after a backslash. Returns its code, which may be any up to 0x10ffff.
@@ -298,22 +324,23 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what follows `[`, up to the closing bracket.
-    fn class(&mut self) -> Result<Set, PatternError> {
+    fn class(&mut self) -> Result<ClassUnicode, PatternError> {
         let negated = self.skip("^");
-        let mut set = Set::default();
+        let mut set = ClassUnicode::empty();
         // A closing bracket that comes first is an ordinary character.
         let mut first = true;
         while first || !self.skip("]") {
             first = false;
-            set = set.or(self.class_part()?);
+            let part = self.class_part()?;
+            self.sets.add(&mut set, &part)?;
         }
-        Ok(if negated { set.not() } else { set })
+        self.sets.select(&set, negated)
     }
 
-    fn class_part(&mut self) -> Result<Set, PatternError> {
+    fn class_part(&mut self) -> Result<ClassUnicode, PatternError> {
         if let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]")) {
             self.rest = rest;
-            return class::posix(name, self.fold).ok_or(PatternError::InvalidCharRange);
+            return self.sets.posix(name, self.flags.fold);
         }
         let before = self.rest;
         if self.skip("\\") {
@@ -330,7 +357,7 @@ impl<'a> Parser<'a> {
             }
             _ => first,
         };
-        if last < first { Err(PatternError::InvalidCharRange) } else { Ok(Set::range(first, last, self.fold)) }
+        if last < first { Err(PatternError::InvalidCharRange) } else { self.sets.range(first, last, self.flags.fold) }
     }
 
     fn class_character(&mut self) -> Result<u32, PatternError> {

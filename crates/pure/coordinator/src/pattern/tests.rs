@@ -4,7 +4,7 @@ use super::*;
 
 /// Whether the whole name matches, or why there is no answer.
 fn matches(expression: &str, name: &str) -> Result<bool, PatternError> {
-    Pattern::new(expression)?.matcher().matches(name)
+    Pattern::for_topics(expression)?.matcher().matches(name)
 }
 
 #[test]
@@ -85,8 +85,43 @@ fn large_expressions_cost_little() {
 #[test]
 fn a_list_of_many_names_is_not_too_large() {
     let names: Vec<String> = (0..1_000).map(|number| format!("department.orders-{number}")).collect();
-    let pattern = Pattern::new(&names.join("|")).unwrap();
+    let pattern = Pattern::for_topics(&names.join("|")).unwrap();
     let mut matcher = pattern.matcher();
     assert!(names.iter().all(|name| matcher.matches(name) == Ok(true)));
     assert_eq!(matcher.matches("department.orders-1000"), Ok(false));
+}
+
+fn matches_text(expression: &str, text: &str) -> Result<bool, PatternError> {
+    Pattern::for_any_text(expression)?.matcher().matches(text)
+}
+
+#[test]
+fn transactional_ids_can_have_any_characters() {
+    for (expression, matching, other) in [
+        (".*", "zahlung-ä", "a\nb"),
+        ("..-1", "주문-1", "주-1"),
+        (r"[가-힣]\p{Hangul}\W", "주문ä", "주aä"),
+        (r"\p{Lu}\PL", "Ä€", "ä€"),
+        ("(?i)ä[σ]k", "Äς\u{212a}", "aσk"),
+        ("(?s:.).", "\nä", "\n\n"),
+        (r"(?m:a$\n^)b$\n?", "a\nb", "a\nb\n"),
+        (r"[^\x00-\x{d7ff}\x{e000}-\x{ffff}]|\x{d800}", "😁", "\u{e000}"),
+    ] {
+        assert_eq!(matches_text(expression, matching), Ok(true), "{expression}");
+        assert_eq!(matches_text(expression, other), Ok(false), "{expression}");
+    }
+}
+
+#[test]
+fn unicode_classes_are_limited_but_cost_topic_names_nothing() {
+    assert_eq!(matches_text(r"\pL{1,255}", "ä"), Ok(true));
+    // The last two compile to almost nothing, so only the limit on parsing stops them.
+    for expression in [
+        r"\pL{0,1000}".to_owned(),
+        format!("[{}]", r"\pL".repeat(10_000)),
+        format!("(?i)[{}]", "a-\u{10ffff}".repeat(5_000)),
+    ] {
+        assert_eq!(matches_text(&expression, "a"), Err(PatternError::TooLarge));
+        assert_eq!(matches(&expression, "a"), Ok(true));
+    }
 }

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, process::Command};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use conformance::dependencies::RE2J;
+use coordinator::pattern::{Pattern, PatternError};
 use schema::{Format, Schema};
 use security::mapping::Rules;
 
@@ -98,11 +99,9 @@ fn mapping_rules_agree_with_java() {
     compare(java("replace"), &dialects::java_with_two_groups(), milena, is_lenient_or_unsupported);
 }
 
-#[test]
-#[ignore = "differential: needs Java"]
-fn subscriptions_agree_with_re2j() {
+fn compare_with_re2j(compile: fn(&str) -> Result<Pattern, PatternError>, cases: &[Case]) {
     let milena = |case: &Case| {
-        let pattern = coordinator::pattern::Pattern::new(&case.pattern).map_err(|error| error.to_string())?;
+        let pattern = compile(&case.pattern).map_err(|error| error.to_string())?;
         let mut matcher = pattern.matcher();
         each_text(case, |text| matcher.matches(text).map_err(|error| error.to_string()))
     };
@@ -110,7 +109,19 @@ fn subscriptions_agree_with_re2j() {
     let is_excused = |actual: &Outcome, expected: &Outcome| {
         *actual == Err("unexpected )".to_owned()) && expected.as_ref().is_err_and(|why| why.ends_with("internal error"))
     };
-    compare(java("re2j"), &dialects::re2j(), milena, is_excused);
+    compare(java("re2j"), cases, milena, is_excused);
+}
+
+#[test]
+#[ignore = "differential: needs Java"]
+fn subscriptions_agree_with_re2j() {
+    compare_with_re2j(Pattern::for_topics, &dialects::re2j_on_topics());
+}
+
+#[test]
+#[ignore = "differential: needs Java"]
+fn transactional_id_patterns_agree_with_re2j() {
+    compare_with_re2j(Pattern::for_any_text, &dialects::re2j_on_any_text());
 }
 
 #[test]

@@ -69,7 +69,7 @@ impl Draft<'_> {
 
     /// The visible topics that a pattern matches.
     pub(super) fn match_all(&self, pattern: &str) -> Result<TopicNames, PatternError> {
-        matching(&Pattern::new(pattern)?, self.topics.topic_names())
+        matching(&Pattern::for_topics(pattern)?, self.topics.topic_names())
     }
 
     /// The same, given the topics that it matched before the `changed` names changed. `None` if they are unaffected.
@@ -81,7 +81,8 @@ impl Draft<'_> {
     ) -> Result<Option<TopicNames>, PatternError> {
         let candidates = changed.iter().filter(|name| before.contains(*name) != self.topics.is_visible(name));
         let (gone, new): (Vec<_>, Vec<_>) = candidates.cloned().partition(|name| before.contains(name));
-        let mut topics = if new.is_empty() { TopicNames::new() } else { matching(&Pattern::new(pattern)?, new)? };
+        let mut topics =
+            if new.is_empty() { TopicNames::new() } else { matching(&Pattern::for_topics(pattern)?, new)? };
         if gone.is_empty() && topics.is_empty() {
             return Ok(None);
         }

@@ -52,26 +52,42 @@ pub(super) fn java_with_two_groups() -> Vec<Case> {
     without_known_differences(generator.cases(1500, pattern))
 }
 
+const RE2J: Dialect = Dialect {
+    atoms: r"A k s é ſ 1 - _ ] } { . \. \\ \- \< \t \a \v \x41 \x{4b} \x{212a} \101 \0 \1 \d \D \w \W \s \S \pL
+        \PL \pN \p{Lu} \p{Ll} \P{Ll} \p{^Lu} \p{P} \p{S} \p{Latin} \p{Greek} \p{Common} \p{Any} \p{Alpha}
+        \Q.\E \Qa+\E \y Ä ß σ 주 😁 \n \344 \x{d800} \pC \p{Cs} \p{Lo} \p{Zl} \p{Hangul} \p{Unknown} \p{greek}",
+    members: r"a b A é a-c A-Z 0-9 c-a - . ^ & [ \] \\ \- \x41 \d \D \w \W \s \p{Lu} \P{L} [:alpha:] [:^digit:]
+        [:upper:] [:punct:] [:word:] [:space:] [:none:] \b à-ÿ 가-힣 \n \p{Ll} \x{2000}-\x{10ffff} \x{d800}-\x{dfff}
+        \x{2000}-\x{d7ff}\x{e000}-\x{ffff} \x{2000}-\x{dbff} \x{dc00}-\x{10ffff}",
+    assertions: r"^ $ \A \z \b \B (?i) (?-i) (?m) (?s) (?U) (?m:^) (?m:$) (?m)^ (?m)(?-m)$",
+    groups: "( ( ( (?: (?: (?: (?P<name> (?<name> (?i: (?-i: (?is-m: (?m: (?-s: (?=",
+    quantifiers: "* * * + + + ? ? ? {2} {0} {1,} {0,2} *? +? ?? {1,2}? {,2} {01} {2,1} {1001} *+",
+    lookbehind_quantifiers: "",
+    repeats_empty_groups: true,
+    alphabet: "ABKSks1-_.",
+};
+
 /// Topic names are ASCII, and have no line breaks.
-pub(super) fn re2j() -> Vec<Case> {
-    let mut generator = Generator::new(Dialect {
-        atoms: r"A k s é ſ 1 - _ ] } { . \. \\ \- \< \t \a \v \x41 \x{4b} \x{212a} \101 \0 \1 \d \D \w \W \s \S \pL
-            \PL \pN \p{Lu} \p{Ll} \P{Ll} \p{^Lu} \p{P} \p{S} \p{Latin} \p{Greek} \p{Common} \p{Any} \p{Alpha}
-            \Q.\E \Qa+\E \y",
-        members: r"a b A é a-c A-Z 0-9 c-a - . ^ & [ \] \\ \- \x41 \d \D \w \W \s \p{Lu} \P{L} [:alpha:] [:^digit:]
-            [:upper:] [:punct:] [:word:] [:space:] [:none:] \b",
-        assertions: r"^ $ \A \z \b \B (?i) (?-i) (?m) (?s) (?U)",
-        groups: "( ( ( (?: (?: (?: (?P<name> (?<name> (?i: (?-i: (?is-m: (?=",
-        quantifiers: "* * * + + + ? ? ? {2} {0} {1,} {0,2} *? +? ?? {1,2}? {,2} {01} {2,1} {1001} *+",
-        lookbehind_quantifiers: "",
-        repeats_empty_groups: true,
-        alphabet: "ABKSks1-_.",
-    });
-    let mut cases = generator.characters("… (?i)…");
+pub(super) fn re2j_on_topics() -> Vec<Case> {
+    let mut cases = re2j(RE2J.alphabet, "a-_");
     cases.iter_mut().for_each(|case| case.texts.retain(|text| text != "\n"));
-    cases.extend(generator.positions("….* .….* .*…", "a-_"));
+    cases
+}
+
+/// RE2/J's tables are those of Unicode 6.0, so newer characters are left out.
+pub(super) fn re2j_on_any_text() -> Vec<Case> {
+    re2j("AKs1-\n\n\räÄéßẞſ\u{212a}Σσςж३€\u{378}\u{2028}\u{e000}주😁", "aä\n\r")
+}
+
+fn re2j(alphabet: &'static str, around_assertions: &str) -> Vec<Case> {
+    let mut generator = Generator::new(Dialect { alphabet, ..RE2J });
+    let mut cases = generator.characters("… (?i)… (?s)…");
+    cases.extend(generator.positions("….* .….* .*… (?s).….* (?s)..….*", around_assertions));
     cases.extend(generator.cases(2500, |generator| generator.pattern(2)));
     cases.extend(generator.cases(2500, Generator::jumble));
+    // RE2/J never finishes folding the case of a range that spans U+1C80.
+    let may_span = |pattern: &str| ["-가", "-주", "-😁", r"-\x{2", r"-\x{d"].iter().any(|end| pattern.contains(end));
+    cases.retain(|case| !(case.pattern.contains("(?i") && may_span(&case.pattern)));
     cases
 }
 
