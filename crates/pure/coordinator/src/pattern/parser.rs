@@ -11,7 +11,7 @@ use super::{
 };
 
 /// How deeply repetitions and alternatives may nest. Compiling is recursive.
-const MOST_DEPTH: usize = 100;
+const MOST_DEPTH: usize = 250;
 /// The largest count in `a{1000}`.
 const MOST_REPEATS: u32 = 1_000;
 
@@ -130,8 +130,7 @@ impl<'a> Parser<'a> {
                 }
                 let group = self.groups.pop().expect("there are two");
                 self.flags = group.flags_outside;
-                let part = group.end();
-                self.group().parts.push(part);
+                self.push_nested(group.end())?;
             }
             '|' => self.group().end_alternative(),
             '^' if self.has_lines && self.flags.multiline => self.push(Hir::look(Look::StartLF)),
@@ -179,11 +178,15 @@ impl<'a> Parser<'a> {
             return Err(PatternError::InvalidRepeatOperator);
         }
         let Part(sub, depth) = self.group().parts.pop().ok_or(PatternError::MissingRepeatArgument)?;
-        if depth == MOST_DEPTH {
+        let repetition = Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(sub) });
+        self.push_nested(Part(repetition, depth + 1))
+    }
+
+    fn push_nested(&mut self, part: Part) -> Result<(), PatternError> {
+        if part.1 > MOST_DEPTH {
             return Err(PatternError::TooLarge);
         }
-        let repetition = Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(sub) });
-        self.group().parts.push(Part(repetition, depth + 1));
+        self.group().parts.push(part);
         Ok(())
     }
 

@@ -72,8 +72,13 @@ fn large_expressions_cost_little() {
     let too_large = Err(PatternError::TooLarge);
     assert_eq!(matches("(a{1000}){1000}", "a"), too_large);
     assert_eq!(matches("((a{1000}){1000}){1000}", "a"), too_large);
-    assert_eq!(matches(&("(".repeat(200) + "a" + &")*".repeat(200)), "a"), too_large);
-    assert_eq!(matches(&format!("a{}", "(?i)*".repeat(200)), "a"), too_large);
+    for closing in [")*", "|b)"] {
+        let nested = |depth| "(a".repeat(depth) + &closing.repeat(depth);
+        assert_eq!(matches(&nested(250), "c"), Ok(false));
+        assert_eq!(matches(&nested(251), "c"), too_large);
+        assert_eq!(matches(&nested(5_000), "c"), too_large);
+    }
+    assert_eq!(matches(&format!("a{}", "(?i)*".repeat(300)), "a"), too_large);
     assert_eq!(matches(&("(".repeat(99) + "a" + &"b)*".repeat(99)), ""), Ok(true));
     assert_eq!(matches(&("(".repeat(30_000) + "a" + &")".repeat(30_000)), "a"), Ok(true));
     // Backtracking would take longer than the universe exists.
