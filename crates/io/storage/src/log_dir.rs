@@ -693,7 +693,8 @@ impl LogDir {
     ) -> OpenInput {
         // This run has already used a suspended log, so it does not matter how the last run ended.
         let is_suspended = self.shared.books.lock().suspended.contains(partition);
-        let trusted = is_suspended || self.shared.books.lock().trusted;
+        let foreign = self.shared.foreign(partition);
+        let trusted = is_suspended || foreign.is_none() && self.shared.books.lock().trusted;
         let is_shortened = !is_suspended && self.shortened.lock().contains(partition);
         let corrupt_from = self.corrupt_tails.lock().get(partition).copied().filter(|_| future.is_none());
         OpenInput {
@@ -702,7 +703,12 @@ impl LogDir {
             topic_id,
             config,
             exists,
-            clean: self.clean.is_some() && !is_metadata(partition) && !is_shortened && !is_suspended,
+            clean: self.clean.is_some()
+                && !is_metadata(partition)
+                && !is_shortened
+                && !is_suspended
+                && foreign.is_none(),
+            foreign,
             is_replicated: false,
             has_corrupt_tail: corrupt_from.is_some(),
             expects_list: false,

@@ -14,6 +14,7 @@
 //! - list:4711,5000:orders 0 <crc>      it has a segment list, with these `ListBounds` (and `stale`, if set)
 //! - truncated:2:orders 0 <crc>         how often it was truncated
 //! - epochs:0,0,90,7@90:orders 0 <crc>  its `EpochHistory` from offset 90 on
+//! - foreign:changed:orders 0 <crc>     it is `Foreign`, until a line with `none` follows
 //! - orders 0 <crc>                     it was deleted on purpose
 //! ```
 //!
@@ -35,8 +36,8 @@
 //! Earlier releases continue the lineage, but do not maintain [segment lists](crate::segment_list). The *generation*
 //! therefore identifies an unbroken series of starts that did. Its line looks like the removal of an impossible
 //! partition, because those releases reject a manifest with other lines. They drop it when they write their own. The
-//! lines about lists, truncations and epochs have the same form, so they never outlive a rollback to a release that
-//! does not update them.
+//! lines about lists, truncations, epochs and foreign logs have the same form, so they never outlive a rollback to a
+//! release that does not update them.
 
 use protocol::{
     sorted::SortedMap,
@@ -55,6 +56,7 @@ const GENERATION_PREFIX: &str = "generation:";
 const LIST_BOUNDS_PREFIX: &str = "list:";
 const TRUNCATIONS_PREFIX: &str = "truncated:";
 const EPOCHS_PREFIX: &str = "epochs:";
+const FOREIGN_PREFIX: &str = "foreign:";
 
 /// How many ids are listed. It is rare that more starts in a row end before they see their registration.
 const REGISTERED_MAX: usize = 64;
@@ -114,6 +116,24 @@ impl ListBounds {
     }
 }
 
+/// A log that was left by a crash outside the lineage, and has not been recovered since. Logs are opened after the
+/// manifest is written, so a later start must not take such a log for ours.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Foreign {
+    /// The recovery points were [those that we left](crate::shared::Books::is_as_left).
+    AsLeft,
+    Changed,
+}
+
+impl Foreign {
+    fn name(self) -> &'static str {
+        match self {
+            Self::AsLeft => "as-left",
+            Self::Changed => "changed",
+        }
+    }
+}
+
 /// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
@@ -135,6 +155,8 @@ pub struct Manifest {
     pub(crate) truncations: SortedMap<TopicPartition, u64>,
     /// For each log with synced records, including future logs.
     pub(crate) epochs: SortedMap<TopicPartition, EpochHistory>,
+    /// Includes future logs.
+    pub(crate) foreign: SortedMap<TopicPartition, Foreign>,
     /// Only in a file that was read: partitions whose directory was deleted, with the ids of their topics. The line may
     /// have reached the disk although the deletion did not.
     pub removed: SortedMap<TopicPartition, Uuid>,
@@ -173,6 +195,11 @@ pub(crate) fn epochs_line(partition: &TopicPartition, history: &EpochHistory, fr
     with_checksum(&format!("- {EPOCHS_PREFIX}{}:{} {}", history.text_from(from), partition.topic, partition.partition))
 }
 
+pub(crate) fn foreign_line(partition: &TopicPartition, foreign: Option<Foreign>) -> String {
+    let name = foreign.map_or("none", Foreign::name);
+    with_checksum(&format!("- {FOREIGN_PREFIX}{name}:{} {}", partition.topic, partition.partition))
+}
+
 impl Manifest {
     pub(crate) fn set_list_bounds(&mut self, partition: &TopicPartition, bounds: Option<ListBounds>) {
         match bounds {
@@ -203,6 +230,7 @@ impl Manifest {
                 self.list_bounds.remove(partition);
                 self.truncations.remove(partition);
                 self.epochs.remove(partition);
+                self.foreign.remove(partition);
             }
         }
     }
@@ -242,6 +270,7 @@ impl Manifest {
         text.extend(self.list_bounds.iter().map(|(partition, bounds)| list_bounds_line(partition, Some(*bounds))));
         text.extend(self.truncations.iter().map(|(partition, count)| truncations_line(partition, *count)));
         text.extend(self.epochs.iter().map(|(partition, history)| epochs_line(partition, history, Offset::ZERO)));
+        text.extend(self.foreign.iter().map(|(partition, foreign)| foreign_line(partition, Some(*foreign))));
         text.into_bytes()
     }
 
@@ -282,6 +311,15 @@ impl Manifest {
                     let (text, topic) = rest.split_once(':')?;
                     let partition = TopicPartition::new(topic, partition.partition);
                     manifest.epochs.entry(partition).or_default().apply_text(text)?;
+                    continue;
+                }
+                ["-", name, _] if let Some(rest) = name.strip_prefix(FOREIGN_PREFIX) => {
+                    let (name, topic) = rest.split_once(':')?;
+                    let partition = TopicPartition::new(topic, partition.partition);
+                    match [Foreign::AsLeft, Foreign::Changed].into_iter().find(|known| known.name() == name) {
+                        Some(foreign) => manifest.foreign.insert(partition, foreign),
+                        None => manifest.foreign.remove(&partition),
+                    };
                     continue;
                 }
                 ["-", _, _] => {

@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod epoch_histories;
+mod foreign_logs;
 mod list_bounds;
 mod manifest_rewrite;
 

@@ -14,7 +14,7 @@
 //! damaged too, because Milena lowers the recovery point before it shortens a log. The missing part is recorded as
 //! damage, and the log continues at the recovery point. Apache Kafka works in the opposite order, so after it has used
 //! the directory, this only lowers the recovery point. A log with other replicas is not opened at all in that state
-//! ([`super::lost_end`]).
+//! ([`super::lost_end`]). After a crash of Apache Kafka, each log stays [`Foreign`] until it has been opened once.
 //!
 //! After a failed sync, batches above the recovery point may be in the page cache only, and no sync would write them.
 //! They are written again before they are read ([`Shared::note_lost_writes`]).
@@ -53,6 +53,7 @@ use crate::{
     epochs::{self, EpochCheck, EpochTrust, LeaderEpochs},
     index::PagedIndex,
     log_dir::is_metadata,
+    manifest::Foreign,
     names::{FileName, Kind, future_dir_name, parse_file_name},
     producer_state::{ProducerStates, RejectedFirstBatches, Verifications},
     scan::{
@@ -88,6 +89,7 @@ pub(crate) struct OpenInput {
     pub(crate) exists: bool,
     /// Whether the last process stopped cleanly.
     pub(crate) clean: bool,
+    pub(crate) foreign: Option<Foreign>,
     /// Whether to fail with [`OpenError::LostEnd`] instead of recording a missing end as damage.
     pub(crate) is_replicated: bool,
     /// Whether the owner has accepted that the log ends at its recovery point.
@@ -114,6 +116,8 @@ struct Scanned {
     next: Offset,
     /// A torn tail, if the file did not end with an intact batch.
     flaw: Option<Flaw>,
+    /// Whether a gap between its batches reaches the recovery point, or lies above it.
+    has_unsynced_gap: bool,
     /// See [`SavedIndex::stale_files`](index::SavedIndex::stale_files).
     stale_files: Vec<PathBuf>,
 }
@@ -200,6 +204,9 @@ impl Log {
                     shared.note_lost_writes();
                 }
             })?;
+        }
+        if input.foreign.is_some() {
+            log.adopt()?;
         }
         log.fresh_from = [log.end; 2];
         shared.books.lock().suspended.remove(&input.partition);
@@ -344,10 +351,21 @@ impl Log {
             }
         }
         if loaded.keeps_gap && self.future.is_none() {
-            // The next start trusts the directory, and would end the log at that gap.
+            // The next start trusts the log, and would end the log at that gap.
             self.sync_at_once()?;
         }
         Ok(())
+    }
+
+    /// Ends the recovery of a foreign log. Later starts apply our own rules to it.
+    fn adopt(&self) -> Result<(), DiskError> {
+        if self.shared.checkpoint(Checkpoint::RecoveryPoint, &self.partition) > Some(self.end) {
+            // The log would seem to have lost its end.
+            self.set_recovery_point(self.end);
+        }
+        // An attempt that found the disk full may have changed the recovery point only in memory.
+        self.shared.save_for(Checkpoint::RecoveryPoint, &self.partition, self.end)?;
+        self.shared.adopt(&self.partition)
     }
 
     /// Compares `partition.metadata` with the topic id, and rewrites the file if it is missing or damaged.
@@ -447,7 +465,8 @@ impl Log {
             let path = Kind::Log.path(&self.dir, base);
             let size = disk.size(&path)?;
             // Compaction leaves gaps between segments too, but ours only once they are on disk.
-            let is_gap_a_loss = || input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours(bases);
+            let is_gap_a_loss =
+                || input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours(input, bases);
             let is_gap = base > self.end && at > scan_from && self.end >= recovery_point;
             let hole = is_gap && is_gap_a_loss();
             loaded.keeps_gap |= is_gap && !hole;
@@ -455,10 +474,12 @@ impl Log {
                 base < self.end || hole || input.has_corrupt_tail && at > scan_from && base > recovery_point;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
-                Scanned { segment: Segment::found(base, input.now), next: self.end, flaw, stale_files: Vec::new() }
+                let segment = Segment::found(base, input.now);
+                Scanned { segment, next: self.end, flaw, has_unsynced_gap: false, stale_files: Vec::new() }
             } else {
                 self.scan(base, size, bases.get(at + 1).copied(), lacks_epochs, input, listed)?
             };
+            loaded.keeps_gap |= scanned.has_unsynced_gap && input.foreign.is_some();
             loaded.stale_files.extend(scanned.stale_files);
             let (next, position) = (scanned.next, scanned.segment.size);
             if let Some(flaw) = scanned.flaw {
@@ -495,11 +516,11 @@ impl Log {
 
     /// Whether a gap at the end is from a power cut under Milena, although the directory is not trusted. The snapshot
     /// of a disk is such a directory.
-    fn is_gap_ours(&self, bases: &[Offset]) -> bool {
+    fn is_gap_ours(&self, input: &OpenInput, bases: &[Offset]) -> bool {
         // Apache Kafka appends behind a gap, but creates this file as soon as it opens the log.
         let lacks_index =
             |last: &Offset| self.shared.disk.size(&Kind::Index.path(&self.dir, *last)).is_err_and(|it| it.is_missing());
-        let is_as_left = self.shared.books.lock().is_as_left;
+        let is_as_left = input.foreign.map_or_else(|| self.shared.books.lock().is_as_left, |it| it == Foreign::AsLeft);
         is_as_left
             && self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_none_or(|clean| clean <= self.end)
             && bases.last().is_some_and(lacks_index)
@@ -570,7 +591,7 @@ impl Log {
             write_again(&*file, position..size)?;
         }
         self.shared.recovered.begin(size - position);
-        let (mut looked_at, mut end) = (position, next);
+        let (mut looked_at, mut end, mut has_unsynced_gap) = (position, next, false);
         let epochs = match all || is_metadata(&self.partition) || self.epoch_trust.exact_from == Offset(i64::MAX) {
             true => EpochCheck::default(),
             false => self.epoch_check(&(base..Offset(i64::MAX))),
@@ -608,6 +629,7 @@ impl Log {
                     }
                     if base > end {
                         self.gapless_from = self.gapless_from.max(base);
+                        has_unsynced_gap |= base >= input.recovery_point;
                     }
                     segment.track_batch(header, self.config.index_interval_bytes);
                     self.shared.recovered.add(found.end() - looked_at);
@@ -626,7 +648,13 @@ impl Log {
         };
         self.shared.recovered.add(size - looked_at);
         segment.spill_index(&self.shared);
-        Ok(Scanned { next: segment.next_offset, stale_files: saved.stale_files(segment.size), segment, flaw })
+        Ok(Scanned {
+            next: segment.next_offset,
+            stale_files: saved.stale_files(segment.size),
+            segment,
+            flaw,
+            has_unsynced_gap,
+        })
     }
 
     /// Records everything between the end of the log and its recovery point as damage.
@@ -712,7 +740,8 @@ impl Log {
             _ => segment.next_offset >= input.recovery_point,
         };
         let stale_files = Vec::from_iter(input.is_shortened.then(|| self.dir.join(active_index::FILE_NAME)));
-        Ok(has_expected_end.then_some(Scanned { next: segment.next_offset, segment, flaw: None, stale_files }))
+        let next = segment.next_offset;
+        Ok(has_expected_end.then_some(Scanned { next, segment, flaw: None, has_unsynced_gap: false, stale_files }))
     }
 
     /// Loads the last segment again after its file was truncated to `size` bytes, at the offset `end`.

@@ -12,7 +12,7 @@ use crate::{
     checkpoint::{Checkpoint, parse_copy},
     disk::{DiskError, Open, read_file, replace_file, wait_in_shortage},
     journal,
-    manifest::{self, Manifest, ManifestEntry},
+    manifest::{self, Foreign, Manifest, ManifestEntry},
     shared::Books,
 };
 
@@ -173,6 +173,13 @@ impl LogDir {
         next.truncations.retain(|partition, _| exists(partition));
         next.epochs = found.epochs;
         next.epochs.retain(|partition, _| exists(partition));
+        next.foreign = found.foreign;
+        next.foreign.retain(|partition, _| exists(partition));
+        if !trusted && self.clean.is_none() {
+            let foreign = if *is_as_left { Foreign::AsLeft } else { Foreign::Changed };
+            let logs = dirs.iter().chain(futures.keys()).filter(|partition| !is_metadata(partition));
+            next.foreign.extend(logs.map(|partition| (partition.clone(), foreign)));
+        }
         books.manifest = next;
         books.manifest_file = None;
         books.has_begun = true;

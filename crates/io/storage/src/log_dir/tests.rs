@@ -6,6 +6,7 @@ use protocol::{
 use super::*;
 use crate::{AppendOrigin, SmallSync, StoppedLog, SyncScope, disk::FaultDisk, disk::FaultRule};
 
+mod foreign_logs;
 mod name_conflicts;
 mod reused_names;
 

@@ -68,7 +68,7 @@ impl Shared {
     }
 
     /// Returns whether the manifest has the line.
-    fn try_append(&self, books: &mut Books, line: &str) -> Result<bool, DiskError> {
+    pub(super) fn try_append(&self, books: &mut Books, line: &str) -> Result<bool, DiskError> {
         let Some((file, size)) = &mut books.manifest_file else { return Ok(false) };
         match self.with_reserve(|| file.write_at(*size, &mut [IoSlice::new(line.as_bytes())])) {
             Err(error) if error.is_full() => return Ok(false),
