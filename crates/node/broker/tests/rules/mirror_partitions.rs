@@ -4,7 +4,7 @@
 use std::{path::Path, sync::Arc};
 
 use broker::node::Node;
-use metadata::mirror::{TopicMirror, TopicState, Truncation};
+use metadata::mirror::{ProducerReset, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
     messages::{
@@ -160,6 +160,73 @@ fn a_new_leader_finishes_a_stop_and_every_replica_takes_a_snapshot() {
     });
     let has_snapshot = |cluster: &Cluster, at| files(cluster, at).contains(&format!("{:020}.snapshot", 3));
     cluster.until("snapshots", |cluster| has_snapshot(cluster, 1) && has_snapshot(cluster, 2));
+}
+
+fn stopped_at(end: i64, leader_epoch: i32) -> TopicMirror {
+    let mut mirror = TopicMirror::new("dr", TopicState::Stopped);
+    mirror.resets.insert(0, ProducerReset { end: Offset(end), leader_epoch: LeaderEpoch(leader_epoch) });
+    mirror
+}
+
+#[test]
+fn a_leader_that_missed_a_stop_resets_the_producers_once() {
+    // The log lacks only the reset, or records too, or has uncommitted records beyond it.
+    for mirror in [stopped_at(3, 0), stopped_at(9, 0), stopped_at(1, 1)] {
+        let node = coordinated(&[]);
+        let partition = only_partition(&node);
+        node.produced("t", sequenced(7, 0, 0, 1));
+        began(&node, 0);
+        (0..2).for_each(|_| next_epoch(&node.node, &partition, &mirror));
+        assert!(partition.check_produce(-1, &[], START.wall).is_err(), "{mirror}: no writes before the reset");
+        node.work();
+        assert_eq!(partition.latest_offset(FetchIsolation::TxnCommitted).0, Offset(4), "{mirror}");
+        assert_eq!(node.produced("t", sequenced(7, 0, 0, 1)), 4, "{mirror}");
+        began(&node, 0);
+        next_epoch(&node.node, &partition, &mirror);
+        node.work();
+        assert_eq!((partition.log_end(), partition.open_transactions().len()), (Offset(6), 1), "{mirror}");
+        node.assert_no_missed_work();
+    }
+}
+
+#[test]
+fn a_leader_that_has_the_reset_appends_no_other() {
+    for has_transaction in [false, true] {
+        let node = coordinated(&[]);
+        let partition = only_partition(&node);
+        node.produced("t", sequenced(7, 0, 0, 1));
+        enter(&node, TopicState::Stopping);
+        apply(&node.node, &partition, &stopped_at(2, 0), None);
+        if has_transaction {
+            began(&node, 0);
+        }
+        next_epoch(&node.node, &partition, &stopped_at(2, 0));
+        node.work();
+        assert_eq!(partition.log_end(), Offset(2 + i64::from(has_transaction)));
+    }
+}
+
+#[test]
+fn a_missed_reset_is_appended_after_later_markers_but_not_after_a_local_producers_records() {
+    for is_marker in [true, false] {
+        let node = coordinated(&[]);
+        let partition = only_partition(&node);
+        node.produced("t", sequenced(7, 0, 0, 1));
+        if is_marker {
+            began(&node, 0);
+        }
+        // This leader does not know about the reset, like an earlier release.
+        next_epoch(&node.node, &partition, &TopicMirror::new("dr", TopicState::Stopped));
+        if is_marker {
+            assert_eq!(commit_as(&node, COORDINATOR, 1), ErrorCode::NONE);
+        } else {
+            began(&node, 0);
+        }
+        let end = partition.log_end();
+        next_epoch(&node.node, &partition, &stopped_at(9, 0));
+        node.work();
+        assert_eq!(partition.log_end(), end.plus(i64::from(is_marker)));
+    }
 }
 
 #[test]

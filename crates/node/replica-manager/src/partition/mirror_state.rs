@@ -8,11 +8,14 @@
 //! Each leader that sees STOPPING appends a reset of its own, even if its log already ends with one. Only a committed
 //! batch of its own epoch proves that no in-sync replica has further batches from the source.
 //!
+//! An unclean election can choose a replica that missed the reset. The topic's state records the reset's position, so
+//! that leader stops the partition again before it accepts writes.
+//!
 //! Truncating and stopping wait for the disk, so the workers that sync logs do both.
 
 use std::sync::Arc;
 
-use metadata::mirror::{FindingKind, TopicMirror, TopicState, Truncation};
+use metadata::mirror::{FindingKind, ProducerReset, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId},
@@ -46,8 +49,10 @@ pub(super) struct Mirroring {
     epoch: Option<LeaderEpoch>,
     /// Where the leader has yet to truncate its log.
     cut: Option<Offset>,
-    /// In STOPPING: the end of the reset that this leader has appended.
+    /// The end of the reset that this leader has appended in this state.
     reset_end: Option<Offset>,
+    /// In STOPPED: whether this leader has yet to make up for the reset that its log lacks.
+    has_missed_reset: bool,
 }
 
 impl PartitionConfig {
@@ -65,7 +70,8 @@ impl OpenPartition {
         let Some(mirror) = &config.topic.mirror else { return };
         let epoch = self.state.is_leader.then_some(self.state.epoch);
         let state = mirror.state_of(self.log.partition().partition);
-        let mut new = Mirroring { mirror: Arc::clone(mirror), state, epoch, cut: None, reset_end: None };
+        let mut new =
+            Mirroring { mirror: Arc::clone(mirror), state, epoch, cut: None, reset_end: None, has_missed_reset: false };
         if epoch.is_some() {
             let old = old.filter(|old| old.epoch.is_some());
             let in_same_state = old.as_ref().filter(|old| old.state == state);
@@ -75,8 +81,30 @@ impl OpenPartition {
                 _ => truncation.and_then(|truncation| self.plan_cut(truncation)),
             };
             new.reset_end = in_same_state.filter(|old| old.epoch == epoch).and_then(|old| old.reset_end);
+            let reset = mirror.resets.get(&self.log.partition().partition);
+            new.has_missed_reset = state == TopicState::Stopped && reset.is_some_and(|reset| self.lacks(*reset));
         }
         self.mirroring = Some(Box::new(new));
+    }
+
+    /// Whether this leader's log has missed `reset`. Never true if the producer state has records from after the stop,
+    /// because another reset would abort their transactions.
+    fn lacks(&self, reset: ProducerReset) -> bool {
+        let log = &self.log;
+        let is_older = |offset: Offset| {
+            offset >= log.start() && log.epochs().epoch_of(offset).is_some_and(|epoch| reset.follows(epoch, offset))
+        };
+        // An earlier leader may have appended its abort markers, but not the reset after them.
+        let last_of_producers = || {
+            let producers = log.producers().producers().values();
+            producers.filter_map(|it| it.batches().last().map(|last| last.last_offset).max(it.transaction_start)).max()
+        };
+        self.state.epoch > reset.leader_epoch
+            && (is_older(log.end().plus(-1)) || last_of_producers().is_some_and(is_older))
+    }
+
+    pub(super) fn has_missed_reset(&self) -> bool {
+        self.mirroring.as_ref().is_some_and(|it| it.has_missed_reset)
     }
 
     pub(super) fn truncation(&self) -> Option<Truncation> {
@@ -141,8 +169,9 @@ impl OpenPartition {
 
     fn must_stop(&self) -> bool {
         self.mirroring.as_ref().is_some_and(|it| {
-            it.state == TopicState::Stopping
-                && (it.reset_end != Some(self.log.end()) || self.log.must_roll_after_reset())
+            it.has_missed_reset
+                || it.state == TopicState::Stopping
+                    && (it.reset_end != Some(self.log.end()) || self.log.must_roll_after_reset())
         })
     }
 
@@ -160,7 +189,7 @@ impl OpenPartition {
     pub(super) fn check_writable(&self) -> Result<(), AppendError> {
         match self.read_only_mirror() {
             Some(mirror) if self.state.is_leader => Err(AppendError::ReadOnly(Arc::clone(mirror))),
-            None if !self.must_truncate() => Ok(()),
+            None if !self.must_truncate() && !self.has_missed_reset() => Ok(()),
             _ => Err(AppendError::NotLeader),
         }
     }
@@ -259,7 +288,7 @@ impl Partition {
     }
 
     fn reset_producers(&self, inner: &mut OpenPartition, now: Now) -> Result<(), storage::AppendError> {
-        if inner.mirroring.as_ref().is_some_and(|it| it.reset_end != Some(inner.log.end())) {
+        if inner.mirroring.as_ref().is_some_and(|it| it.has_missed_reset || it.reset_end != Some(inner.log.end())) {
             for (start, producer) in inner.log.producers().open_transactions().collect::<Vec<_>>() {
                 inner.abort(producer, now.wall)?;
                 protocol::mark!("mirror.aborts-transaction");
@@ -272,7 +301,7 @@ impl Partition {
                 inner.log.reset_producers(inner.state.epoch, now.wall)?;
             }
             if let Some(mirroring) = &mut inner.mirroring {
-                mirroring.reset_end = Some(inner.log.end());
+                (mirroring.reset_end, mirroring.has_missed_reset) = (Some(inner.log.end()), false);
             }
         }
         inner.log.roll_after_reset(now.wall)
