@@ -261,6 +261,13 @@ impl Drift {
         self.finished = previous.into_iter().chain([times]).collect();
     }
 
+    /// A partition's events of a snapshot can arrive after the table has seen it finish in another.
+    fn include_in_finished(&mut self, timestamp: i64) {
+        for times in self.finished.iter_mut().filter(|times| timestamp < *times.start()) {
+            *times = timestamp..=*times.end();
+        }
+    }
+
     fn finished_before(&self, time: i64) -> Option<&RangeInclusive<i64>> {
         self.finished.iter().rfind(|times| *times.end() < time)
     }

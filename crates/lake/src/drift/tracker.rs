@@ -33,6 +33,9 @@ impl Tracker {
     /// Takes the records of each partition in order.
     pub(crate) fn observe(&mut self, at: Position, change: Change<'_>, event: &Event<'_>) {
         self.drift.snapshots.observe(at, event.table_name, event.snapshot);
+        if event.snapshot.is_some() {
+            self.drift.include_in_finished(at.timestamp);
+        }
         match change {
             Change::Upsert(_) => _ = self.first_rows.entry(at.partition).or_insert(at),
             Change::Delete(_) => {}

@@ -18,6 +18,8 @@ enum Step {
     /// The row is deleted without an event.
     Lose(i32),
     Snapshot,
+    /// A round of the writer takes its end offsets before a new snapshot's events have reached this partition.
+    Race(i32),
     Sync,
     Prune,
 }
@@ -28,8 +30,8 @@ fn faults() -> impl Strategy<Value = Fault> {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let (put, lose) = ((0..6).prop_map(Step::Put), (1..6).prop_map(Step::Lose));
-    let step =
-        prop_oneof![1 => put, 1 => lose, 2 => Just(Step::Snapshot), 2 => Just(Step::Sync), 2 => Just(Step::Prune)];
+    let rest = prop_oneof![Just(Step::Snapshot), (0..3).prop_map(Step::Race), Just(Step::Sync), Just(Step::Prune)];
+    let step = prop_oneof![1 => put, 1 => lose, 6 => rest];
     prop::collection::vec(step, 0..8)
 }
 
@@ -73,6 +75,14 @@ impl World {
             }
             Step::Lose(id) => _ = self.rows.remove(&id),
             Step::Snapshot => self.source.snapshot(&self.ids()),
+            Step::Race(partition) => {
+                let start = self.source.log.len();
+                self.source.snapshot(&self.ids());
+                let mut visible = self.source.clone();
+                let events = visible.log.split_off(start);
+                visible.log.extend(events.into_iter().filter(|it| it.at.partition != partition));
+                visible.sync(&mut self.table);
+            }
             Step::Sync => self.source.sync(&mut self.table),
             Step::Prune => {
                 self.source.sync(&mut self.table);
