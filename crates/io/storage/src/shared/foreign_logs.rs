@@ -23,6 +23,7 @@ impl Shared {
             return Err(DiskError::new("write", &self.root.join(manifest::FILE_NAME), ErrorKind::StorageFull));
         }
         books.manifest.foreign.remove(partition);
+        books.obsolete += 1;
         drop(books);
         self.sync_manifest().inspect_err(|error| _ = self.fail(error))
     }
