@@ -23,7 +23,7 @@
 
 use protocol::{
     ErrorCode, bugs,
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, OffsetRange},
 };
 
 pub mod compacted;
@@ -130,14 +130,20 @@ pub fn out_of_range(position: Position, leader_start: Offset, leader_end: Offset
     }
 }
 
-/// Where a follower that is not in sync begins again, if its log is empty and has no epoch; `None` if it need not.
+/// Whether a log is *blank*: it is empty, and has no epoch by which a leader could compare its deleted records.
+#[must_use]
+pub fn is_blank(log: OffsetRange, last_epoch: LeaderEpoch) -> bool {
+    log.start == log.end && last_epoch < LeaderEpoch(0)
+}
+
+/// Where a follower that cannot be elected begins again, if its log [is blank](is_blank); `None` if it need not.
 ///
-/// Nothing shows that it has deleted the same records that the leader has before its `start`. After an unclean election
-/// those are new, and if this replica led later, the others would delete them too. Apache Kafka keeps the start.
+/// The leader [decides this](crate::leader::Leader::restart_blank_follower) if it can. Apache Kafka and earlier
+/// releases do not, so the follower also applies it whenever a response proves that it cannot be elected.
 #[must_use]
 pub fn begin_again(position: Position, start: Offset, leader_start: Offset) -> Option<Next> {
-    let is_blank = position.last_epoch < LeaderEpoch(0) && start == position.offset;
-    (is_blank && (Offset::ZERO..start).contains(&leader_start)).then_some(Next::StartAt(leader_start))
+    let is_ahead = (Offset::ZERO..start).contains(&leader_start);
+    (is_blank(start..position.offset, position.last_epoch) && is_ahead).then_some(Next::StartAt(leader_start))
 }
 
 /// The new high watermark of a follower whose log ends at `end`, after an answer with the high watermark of its leader.

@@ -140,6 +140,8 @@ struct Follower {
     is_in_sync: bool,
     /// Whether it is an eligible leader replica, or may have just become one.
     is_in_elr: bool,
+    /// Whether it was one until it restarted uncleanly. Unlike the ELR, this can outlast an unclean election.
+    is_last_known: bool,
     /// The end of its log; `None` until it has fetched from this leader.
     log_end: Option<Offset>,
     /// The start of its log.
@@ -166,6 +168,7 @@ impl Follower {
             id,
             is_in_sync: false,
             is_in_elr: false,
+            is_last_known: false,
             log_end: None,
             log_start: Offset::ZERO,
             last_fetch: None,
@@ -261,9 +264,12 @@ impl Isr {
         }
     }
 
-    /// Sets the eligible leader replicas.
-    pub fn set_elr(&mut self, elr: &[BrokerId]) {
-        self.followers.iter_mut().for_each(|follower| follower.is_in_elr = elr.contains(&follower.id));
+    /// Sets the eligible leader replicas, and the last known ones that an unclean recovery could elect.
+    pub fn set_elr(&mut self, elr: &[BrokerId], last_known: &[BrokerId]) {
+        for follower in &mut self.followers {
+            follower.is_in_elr = elr.contains(&follower.id);
+            follower.is_last_known = last_known.contains(&follower.id);
+        }
     }
 
     /// The same leader begins another epoch. Followers get new time to catch up.
@@ -341,6 +347,16 @@ impl Isr {
         self.followers.iter().any(|follower| follower.id == id && follower.log_end == Some(offset))
     }
 
+    /// Whether a follower could win a clean election: it is in the maximal ISR, or an eligible leader replica.
+    pub(crate) fn may_lead(&self, id: BrokerId) -> bool {
+        self.is_proposed(id) || self.followers.iter().any(|it| it.id == id && (it.is_in_sync || it.is_in_elr))
+    }
+
+    /// Forgets how far a follower has fetched.
+    pub(crate) fn forget_progress(&mut self, id: BrokerId) {
+        self.followers.iter_mut().filter(|follower| follower.id == id).for_each(Follower::forget_progress);
+    }
+
     /// The lowest log start of the followers that are fetching or could win a clean election; `None` if there are none.
     /// The others adopt the leader's log start before they rejoin the ISR.
     ///
@@ -348,8 +364,7 @@ impl Isr {
     #[must_use]
     pub fn low_watermark(&self) -> Option<Offset> {
         let counts = |follower: &&Follower| {
-            let may_lead = follower.is_in_sync || follower.is_in_elr || self.is_proposed(follower.id);
-            may_lead || follower.is_active && follower.log_end.is_some()
+            self.may_lead(follower.id) || follower.is_last_known || follower.is_active && follower.log_end.is_some()
         };
         self.followers.iter().filter(counts).map(|follower| follower.log_start).min()
     }

@@ -40,8 +40,9 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange},
 };
 
-use crate::isr::{
-    AlterPartitionResult, BrokerLiveness, FetchRefused, FollowerFetch, Isr, IsrProposal, ProposalOutcome,
+use crate::{
+    follower::EpochEnd,
+    isr::{AlterPartitionResult, BrokerLiveness, FetchRefused, FollowerFetch, Isr, IsrProposal, ProposalOutcome},
 };
 
 /// What a record survives after it was acknowledged with acks=all; the config `milena.durability`.
@@ -208,9 +209,9 @@ impl<W> Leader<W> {
         self.min_isr = replicas;
     }
 
-    /// Sets the eligible leader replicas.
-    pub fn set_elr(&mut self, elr: &[BrokerId]) {
-        self.isr.set_elr(elr);
+    /// See [`Isr::set_elr`].
+    pub fn set_elr(&mut self, elr: &[BrokerId], last_known: &[BrokerId]) {
+        self.isr.set_elr(elr, last_known);
     }
 
     /// Sets or removes the further requirement on the ISR.
@@ -271,6 +272,24 @@ impl<W> Leader<W> {
         let needed = if bugs::on("joins-at-high-watermark") { Offset::ZERO } else { self.epoch_start };
         let proposes = self.isr.expand(self.epoch, self.high_watermark.max(needed), log.start);
         Ok((self.advance(), proposes))
+    }
+
+    /// Decides whether a follower whose log [is blank](crate::follower::is_blank) at `offset` must restart at the
+    /// leader's `log_start`. If so, returns the diverging epoch to respond with, and the fetch must not be recorded.
+    ///
+    /// The follower may have deleted other records than those that the leader has below `offset`. After an unclean
+    /// election those are new, and if the follower led later, the other replicas would delete them too. Apache Kafka
+    /// accepts such a fetch.
+    ///
+    /// A follower that could win a clean election keeps its offset, because its end must not go back. It has been in
+    /// sync since the last unclean election, so its start is from a deletion that this leader has missed.
+    pub fn restart_blank_follower(&mut self, id: BrokerId, offset: Offset, log_start: Offset) -> Option<EpochEnd> {
+        if offset <= log_start || self.isr.may_lead(id) || bugs::on("blank-follower-keeps-start") {
+            return None;
+        }
+        // Otherwise an earlier fetch could still admit it to the ISR.
+        self.isr.forget_progress(id);
+        Some(EpochEnd { epoch: self.epoch, end: log_start })
     }
 
     /// Checks which followers have lagged for too long. Returns the same as

@@ -84,7 +84,7 @@ pub(crate) fn produce(cluster: &mut Cluster, at: usize, acks: i16, values: &[&st
     only_produced(cluster.ask(at, 9, &request)).error_code
 }
 
-fn delete_records(cluster: &mut Cluster, at: usize, before: i64) {
+pub(crate) fn delete_records(cluster: &mut Cluster, at: usize, before: i64) {
     assert_eq!(try_to_delete_records(cluster, at, before), ErrorCode::NONE);
 }
 
@@ -573,7 +573,7 @@ fn a_follower_reports_a_start_that_its_own_retention_has_moved_during_a_checkpoi
 }
 
 /// A partition with two records, whose ISR falls below `min.insync.replicas` when `stop` ends broker 3.
-fn with_eligible_leader_replica(stop: impl FnOnce(&mut Cluster)) -> Cluster {
+pub(crate) fn with_eligible_leader_replica(stop: impl FnOnce(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::new(3, &[]);
     cluster.until("a cluster of three", is_agreed);
     create(&mut cluster, 1, &[("min.insync.replicas", "3")]);

@@ -14,6 +14,7 @@ mod requests;
 
 mod administration;
 mod agreement;
+mod blank_replicas;
 mod compaction;
 mod configs;
 mod consumer_groups;

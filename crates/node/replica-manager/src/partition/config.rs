@@ -172,7 +172,7 @@ impl PartitionConfig {
         leader.set_min_isr(self.topic.min_insync_replicas as usize);
         let is_under_min_isr = term.isr.len() < term.replicas.len().min(self.topic.min_insync_replicas as usize);
         let last_known = if is_under_min_isr { &term.last_known_elr[..] } else { &[] };
-        leader.set_elr(&[&term.elr, last_known].concat());
+        leader.set_elr(&term.elr, last_known);
         leader.set_rule(self.rack_rule(term));
         leader.advance()
     }

@@ -326,6 +326,10 @@ impl Partition {
             Next::Append if response.high_watermark > asked.offset => {
                 follower::begin_again(asked, inner.log.start(), response.log_start).unwrap_or(Next::Append)
             }
+            // A blank log has no committed records to preserve or report.
+            cut @ Next::Truncate(_) => {
+                follower::begin_again(asked, inner.log.start(), response.log_start).unwrap_or(cut)
+            }
             next => next,
         };
         match next {

@@ -387,7 +387,7 @@ impl Partition {
             // The response lacks the ELR, so assume the largest one until the metadata arrives.
             if !leader.has_enough_replicas() {
                 inner.state.elr.extend(inner.state.isr.iter().filter(|id| !isr.contains(id)));
-                leader.set_elr(&[&inner.state.elr[..], &inner.state.last_known_elr].concat());
+                leader.set_elr(&inner.state.elr, &inner.state.last_known_elr);
             }
             (inner.state.partition_epoch, inner.state.isr) = (*partition_epoch, isr.clone());
         }

@@ -10,7 +10,7 @@ use protocol::{
     records::{BatchHeader, RecordBatch, TimestampType, batch::HEADER_SIZE},
     types::{BrokerId, LeaderEpoch, Offset, Timestamp},
 };
-use replication::fetch_session::Slot;
+use replication::{fetch_session::Slot, follower::EpochEnd};
 use server_common::LockTimeout;
 use storage::{
     Scrub, TimestampOffset, WalkError,
@@ -54,6 +54,8 @@ pub struct ReadRequest {
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch of the record before `offset` in the reader's own log; negative if it sent none.
     pub last_fetched_epoch: LeaderEpoch,
+    /// Whether the reader's log [is blank](replication::follower::is_blank). Only matters for a follower.
+    pub is_blank: bool,
     /// How far a follower has compacted its log; -1 if it does not say.
     pub cleaned_offset: Offset,
     /// How long it waits for a stalled partition; `None` for as long as it takes.
@@ -98,6 +100,7 @@ impl Default for ReadRequest {
             only_from_leader: false,
             current_leader_epoch: LeaderEpoch::NONE,
             last_fetched_epoch: LeaderEpoch::NONE,
+            is_blank: false,
             cleaned_offset: Offset::NONE,
             lock_timeout: None,
             hole_policy: HolePolicy::default(),
@@ -159,9 +162,9 @@ pub enum ReadError {
     UnknownEpoch,
     /// The reader's log has other records than this one. They agree only below this point.
     Diverging {
-        /// The largest epoch here that is not above the reader's.
+        /// The largest epoch here that is not above the reader's; the current one for a blank follower.
         epoch: LeaderEpoch,
-        /// Where it ends here.
+        /// Where it ends here; the log start for a blank follower.
         end_offset: Offset,
         log_start: Offset,
     },
@@ -684,6 +687,14 @@ impl OpenPartition {
             if epoch < request.last_fetched_epoch || end_offset < request.offset {
                 return Err(ReadError::Diverging { epoch, end_offset, log_start: self.log.start() });
             }
+        }
+        // Every read checks this, because a delayed fetch could otherwise give the follower records and an epoch.
+        if request.is_blank
+            && let (Some(follower), Role::Leader(leader)) = (request.follower, &mut self.role)
+            && let Some(EpochEnd { epoch, end }) =
+                leader.restart_blank_follower(follower, request.offset, self.log.start())
+        {
+            return Err(ReadError::Diverging { epoch, end_offset: end, log_start: self.log.start() });
         }
         // An outdated follower would set its files aside, and they may have the last copy of the hole.
         if request.follower.is_some()

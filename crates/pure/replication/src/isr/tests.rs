@@ -269,6 +269,28 @@ fn a_consumer_reads_from_a_near_follower_that_has_what_it_wants() {
 }
 
 #[test]
+fn a_blank_follower_restarts_only_if_it_cannot_be_elected() {
+    let ([first, second], mut leader) = (FOLLOWERS, leader(5));
+    let restart = |leader: &mut Leader<_>, id, start| {
+        leader.restart_blank_follower(id, Offset(5), Offset(start)).map(|diverging| (diverging.epoch, diverging.end))
+    };
+    assert_eq!(restart(&mut leader, first, 2), None, "it is in sync");
+    leader.published(&FOLLOWERS, &[LEADER], 8);
+    leader.set_elr(&[second], &[first]);
+    assert_eq!(restart(&mut leader, second, 2), None, "it is an eligible leader replica");
+    assert_eq!(restart(&mut leader, first, 2), Some((EPOCH, Offset(2))), "it is only a last known one");
+    assert_eq!(restart(&mut leader, first, 5), None, "it has restarted there");
+    FOLLOWERS.iter().for_each(|&id| _ = fetch(&mut leader, id, 5, 5, at(0)));
+    assert_eq!(restart(&mut leader, first, 2), None, "the controller may have added it to the ISR");
+
+    leader.published(&FOLLOWERS, &[LEADER, first], 9);
+    leader.set_elr(&[], &[]);
+    assert_eq!(restart(&mut leader, second, 2), Some((EPOCH, Offset(2))));
+    fetch(&mut leader, first, 5, 5, at(0));
+    assert_eq!(leader.proposal(), None, "its earlier fetch no longer counts");
+}
+
+#[test]
 fn who_deletes_records_waits_until_no_follower_has_them() {
     let mut leader = leader(5);
     assert!(
@@ -294,7 +316,7 @@ fn who_deletes_records_waits_until_no_follower_has_them() {
     );
     leader.published(&FOLLOWERS, &ALL[..1], 9);
     assert!(leader.followers_deleted_before(Offset(4)));
-    leader.set_elr(&FOLLOWERS[..1]);
+    leader.set_elr(&FOLLOWERS[..1], &[]);
     assert!(
         leader.followers_deleted_before(Offset(3)) && !leader.followers_deleted_before(Offset(4)),
         "an eligible leader replica may lead too"

@@ -21,7 +21,10 @@ use protocol::{
 use replica_manager::{
     FetchIsolation, FetchWaiter, HolePolicy, Partition, ReadError, ReadInfo, ReadRequest, ReplicaManager, Topic,
 };
-use replication::fetch_session::{FetchPartition, SentPartitionState, Session, Slot, TopicKey};
+use replication::{
+    fetch_session::{FetchPartition, SentPartitionState, Session, Slot, TopicKey},
+    follower::is_blank,
+};
 use server_common::{
     BrokenPromise, DelayedOperation, LockTimeout, Permissions, STALLED_RETRY_MS, WithFileRanges, metrics::Metrics,
 };
@@ -296,6 +299,9 @@ impl FetchOperation {
                         only_from_leader: self.follower.is_some() || self.version < 11,
                         current_leader_epoch: requested.current_leader_epoch,
                         last_fetched_epoch: requested.last_fetched_epoch,
+                        // Older versions have neither a last fetched epoch nor a diverging one.
+                        is_blank: self.version >= 12
+                            && is_blank(requested.log_start..requested.offset, requested.last_fetched_epoch),
                         cleaned_offset: requested.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
                         hole_policy: self.hole_policy,
