@@ -169,7 +169,8 @@ impl Snapshots {
         let started_at = previous_end.map_or(start.started_at, |end| start.started_at.max(end + 1));
         let is_alike =
             |run: &Run| (&run.source_position, run.connector_run) == (&start.source_position, start.connector_run);
-        let is_part = |run: &Run| run.ended_at >= start.started_at || is_alike(run);
+        let is_part =
+            |run: &Run| run.ended_at >= start.started_at || is_alike(run) && Some(run.ended_at) > previous_end;
         let is_end = |run: &Run| run.has_last && run.ended_at >= newest.started_at.max(started_at);
         let has_both_ends = first.is_some() && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
@@ -212,9 +213,9 @@ impl Snapshot<'_> {
         })
     }
 
-    /// No event of the snapshot is older.
+    /// No event of the snapshot is older. With `LogAppendTime`, even the first marker need not be the oldest.
     pub(super) fn earliest_time(&self) -> i64 {
-        let runs = self.runs.values().filter(|run| !self.has_first_marker && Some(run.ended_at) > self.previous_end);
+        let runs = self.runs.values().filter(|run| Some(run.ended_at) > self.previous_end);
         let earliest = runs.map(|run| run.started_at).fold(self.started_at, i64::min);
         self.previous_end.map_or(earliest, |end| earliest.max(end + 1))
     }

@@ -108,9 +108,9 @@ impl Source {
         table.drift.caught_up(&earlier);
     }
 
-    /// Takes as many snapshots as the table asks for, and prunes it. Returns the remaining keys.
+    /// Takes as many snapshots as the table can ask for, and prunes it. Returns the remaining keys.
     fn repair(&mut self, table: &mut Table, ids: &[i32]) -> Result<Vec<i64>, NoSnapshot> {
-        for _ in 0..if ids.len() == 1 { 2 } else { self.partitions.min(2) } {
+        for _ in 0..if self.partitions == 1 && ids.len() > 1 { 1 } else { 3 } {
             self.snapshot(ids);
             self.sync(table);
         }
@@ -321,6 +321,18 @@ fn a_snapshot_that_has_lost_the_end_of_a_partition_deletes_no_live_row() {
         source.sync(&mut table);
         assert_eq!((table.prune(), fix(&table)), (Ok(vec![0, 1, 2, 3]), None));
     }
+}
+
+#[test]
+fn events_that_were_appended_before_the_first_marker_belong_to_their_snapshot() {
+    let mut source = Source::new(2);
+    source.stream("c", &[0, 1, 2, 3, 5]);
+    let mut table = source.synced();
+    [(1, "true"), (3, "true"), (0, "first"), (2, "last")].into_iter().for_each(|(id, it)| source.send("r", id, it));
+    source.sync(&mut table);
+    source.snapshot(&[0, 2]);
+    source.sync(&mut table);
+    assert_eq!(table.prune(), Ok(vec![0, 1, 2, 3]));
 }
 
 #[test]
