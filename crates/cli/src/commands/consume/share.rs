@@ -123,7 +123,7 @@ impl Run<'_> {
         if ending == Ending::TimeIsUp {
             tokio::select! {
                 biased;
-                written = with_note(output::write(&mut rest, self.out.raw())) => return written.map_err(of_output),
+                written = with_note(output::write(&mut rest, self.out.raw())) => return Ok(written.map_err(of_output)?),
                 signal = stopped() => signal?,
             }
         }
