@@ -39,7 +39,8 @@ pub(super) fn run_pod(helm: &Helm, pod: &Value, stubs: &str) -> Result<Output> {
         }
     }
     command.env("KAFKA_LOG_DIRS", helm.home.join("empty"));
-    let words = list(&container["command"]).iter().filter_map(Value::as_str);
+    // Kubernetes reduces `$$` to `$`.
+    let words = list(&container["command"]).iter().filter_map(Value::as_str).map(|word| word.replace("$$", "$"));
     process::run(command.args(words), "", TIMEOUT)
 }
 
@@ -257,7 +258,7 @@ pub(super) fn rollback(helm: &Helm) -> Result<()> {
         let defaults = cluster_defaults(replicas, racks);
         let stubs = format!(r#"milena() {{ [[ $2 == describe ]] && echo '{defaults:#}' || echo "$*"; }}"#);
         let Output { status, stdout, stderr, .. } = run(helm, &helm.objects(values)?, "milena-rollback", &stubs)?;
-        let changes = stdout.lines().skip(1).map(|it| it.trim_start_matches("config alter broker default --set "));
+        let changes = stdout.lines().map(|it| it.trim_start_matches("config alter broker default --set "));
         let is_expected = status.success() && changes.eq(expected.iter().copied());
         ensure!(is_expected, "with {defaults} and `{values}`, a rollback ends with {status} after {stdout}");
         let is_reported = kept.map_or(stderr.is_empty(), |name| stderr.contains(name));
