@@ -108,8 +108,8 @@ class Pipeline:
             self.worker.until(f"the snapshot of {table} ends", lambda: snapshots() > before)
 
         def snapshots() -> int:
-            query = f'SELECT count(*) FROM raw."{self.topic(table)}" WHERE kafka_value::text LIKE \'%"snapshot":"last%\''
-            return int(self.site.values(query)[0])
+            is_last = """kafka_value::text LIKE '%"snapshot":"last%'"""
+            return int(self.site.values(f'SELECT count(*) FROM raw."{self.topic(table)}" WHERE {is_last}')[0])
 
         if fixes() != ["prune"]:
             take_snapshot()
