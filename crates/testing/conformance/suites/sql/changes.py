@@ -84,7 +84,9 @@ def with_tables(site: Site) -> None:
         expect(f"debezium with {mode}", rows, [(2, "b"), (3, "a"), (4, None), (5, "b")])
         expect_in(f"the warning with {mode}", "REPLICA IDENTITY FULL", warnings)
         sql = """SELECT kafka_offset FROM debezium.edits WHERE kafka_key IN ('{"id":1}', '{"id":2}', '{"id":3}')"""
-        expect(f"a lookup with {mode}", sorted(site.values(sql, *warehouses[mode])), [5, 10])
+        found_rows, warnings = site.answer(sql, *warehouses[mode])
+        expect(f"a lookup with {mode}", sorted(row["kafka_offset"] for row in found_rows), [5, 10])
+        expect(f"its warning: {warnings}", "may be stale" in warnings, mode == "append")
     site.write("edits", [event("t", 0), event("c", 6, "c")])
     expect("a truncate in the log", names(site, "debezium.edits", *warehouses["debezium"]), ([(6, "c")], ""))
     site.run("topic", "delete", "flat", "--yes")
