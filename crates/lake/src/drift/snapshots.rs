@@ -152,7 +152,8 @@ impl Snapshots {
         let others = || all().filter(move |(other, _)| *other != partition).map(|(_, run)| run);
         // The last marker alone is the snapshot of a single row, unless it may end what another partition has begun.
         let earlier_end = others().filter(|run| run.has_last).map(|run| run.ended_at).chain(newest.previous_end).max();
-        if newest.first_marker == Marker::Last && others().all(|run| Some(run.ended_at) <= earlier_end) {
+        let is_alone = earlier_end <= Some(newest.started_at) && others().all(|run| Some(run.ended_at) <= earlier_end);
+        if newest.first_marker == Marker::Last && is_alone {
             let (runs, has_both_ends) = ([(partition, newest)].into(), newest.may_start_snapshot() && newest.has_last);
             let (started_at, previous_end) = (newest.started_at, earlier_end.filter(|end| *end < newest.started_at));
             return Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker: false });

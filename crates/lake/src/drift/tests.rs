@@ -379,6 +379,13 @@ fn snapshots_at_one_position_show_a_deleted_row_in_a_partition_without_markers()
 }
 
 #[test]
+fn a_lone_last_marker_is_not_the_latest_snapshot_if_another_has_ended_since() {
+    let mut source = Source { name: ("collection", "c"), ..Source::new(3) };
+    [&[0, 1, 2][..], &[0, 1, 2], &[0, 1]].into_iter().for_each(|ids| source.snapshot(ids));
+    assert_eq!(source.synced().current_keys(), Ok(vec![0, 1]));
+}
+
+#[test]
 fn a_snapshot_after_a_restart_does_not_continue_the_interrupted_one() {
     for (field, interrupted, ids) in [("collection", &[1, 2, 3][..], &[1, 3, 4][..]), ("table", &[1], &[2])] {
         let mut source = Source { name: (field, "t"), ..Source::new(1) };
