@@ -95,6 +95,8 @@ impl LogDir {
                 && let epoch = found.header.partition_leader_epoch
                 && (previous.unwrap_or(LeaderEpoch(0))..=last_epoch).contains(&epoch)
                 && (found.header.attributes.is_control() || previous.is_none_or(|previous| previous == epoch))
+                // A log that diverged in an earlier epoch can end just where the leader's snapshot does.
+                && (found.header.next_offset() < from || epoch == last_epoch)
                 && if_readable(walk.crc_is_valid(&found))? == Some(true)
             {
                 previous = Some(epoch);

@@ -8,6 +8,7 @@ use crate::{AppendOrigin, SmallSync, StoppedLog, SyncScope, disk::FaultDisk, dis
 
 mod foreign_logs;
 mod name_conflicts;
+mod raw_tails;
 mod reused_names;
 
 const ROOT: &str = "/var/lib/milena";
