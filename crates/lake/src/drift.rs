@@ -287,7 +287,8 @@ impl Drift {
 
     fn boundary_of(&self, snapshot: &Snapshot<'_>) -> Boundary {
         let (snapshot_time, previous_end) = (Some(snapshot.started_at), snapshot.previous_end);
-        let mut boundary = Boundary { snapshot_time, previous_end, ..Boundary::default() };
+        let streamed_before = Some(snapshot.streamed_before());
+        let mut boundary = Boundary { snapshot_time, streamed_before, previous_end, ..Boundary::default() };
         for (partition, start, ordered_from) in snapshot.starts() {
             boundary.offsets.insert(partition, start);
             boundary
@@ -356,6 +357,8 @@ pub(crate) struct Boundary {
     offsets: BTreeMap<i32, i64>,
     /// When the latest snapshot started. It decides wherever offsets cannot.
     snapshot_time: Option<i64>,
+    /// Replaces `snapshot_time` in the partitions without events of that snapshot.
+    streamed_before: Option<i64>,
     /// When the snapshot before it ended. It decides even where offsets do not tell the two apart.
     previous_end: Option<i64>,
     /// For the partitions with events of the latest snapshot, the offset from which offsets decide.
@@ -372,9 +375,12 @@ impl Boundary {
         if self.only_before.is_some_and(|time| row.timestamp >= time) {
             return false;
         }
-        let is_ordered = self.ordered_from.get(&row.partition).is_some_and(|start| row.offset >= *start);
+        let current_from = match self.ordered_from.get(&row.partition) {
+            Some(start) => self.snapshot_time.filter(|_| row.offset < *start),
+            None => self.streamed_before,
+        };
         self.offsets.get(&row.partition).is_some_and(|end| row.offset < *end)
-            || !is_ordered && self.snapshot_time.is_some_and(|time| row.timestamp < time)
+            || current_from.is_some_and(|time| row.timestamp < time)
             || self.previous_end.is_some_and(|time| row.timestamp <= time)
             || self.schema_changes.iter().any(|at| at.partition != row.partition && row.timestamp <= at.timestamp)
     }
@@ -383,6 +389,7 @@ impl Boundary {
     pub(crate) fn exceeds(&self, earlier: &Self) -> bool {
         self.offsets.iter().any(|(partition, end)| end > earlier.offsets.get(partition).unwrap_or(&0))
             || self.snapshot_time > earlier.snapshot_time
+            || self.streamed_before > earlier.streamed_before
             || self.previous_end > earlier.previous_end
             || self.schema_changes.iter().any(|at| !earlier.schema_changes.contains(at))
     }

@@ -25,7 +25,7 @@ struct Run {
     /// The timestamps of its first and its latest event.
     started_at: i64,
     ended_at: i64,
-    /// The timestamp of the latest last marker before it in its partition.
+    /// When the snapshot before it ended, as far as its partition shows.
     previous_end: Option<i64>,
     first_marker: Marker,
     /// Whether its latest event has the last marker.
@@ -46,6 +46,16 @@ enum Gap {
 }
 
 impl Run {
+    /// Whether its snapshot has finished, or was interrupted before the given run of the connector.
+    fn is_over(&self, connector_run: Option<u32>) -> bool {
+        self.has_last || self.connector_run != connector_run
+    }
+
+    /// When its partition's latest snapshots ended, oldest first.
+    fn ends(&self, connector_run: Option<u32>) -> impl Iterator<Item = i64> {
+        self.previous_end.into_iter().chain(self.is_over(connector_run).then_some(self.ended_at))
+    }
+
     /// Without the first marker, an event can only start a snapshot if it is known not to continue one.
     fn may_start_snapshot(&self) -> bool {
         self.first_marker == Marker::First || self.first_marker != Marker::Middle && self.gap != Some(Gap::Unobserved)
@@ -81,8 +91,9 @@ impl Snapshots {
         let Some(SnapshotEvent { marker, position, connector_run }) = event else {
             return run.into_iter().for_each(|run| run.is_closed = true);
         };
-        let previous_end = run.as_ref().and_then(|run| run.has_last.then_some(run.ended_at).or(run.previous_end));
-        let is_over = run.as_ref().is_some_and(|run| run.has_last || run.connector_run != connector_run);
+        // A retried batch repeats earlier timestamps, and its originals are not a previous snapshot.
+        let previous_end = run.iter().flat_map(|run| run.ends(connector_run)).filter(|end| *end < at.timestamp).last();
+        let is_over = run.as_ref().is_some_and(|run| run.is_over(connector_run));
         let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
             if run.source_position != position {
@@ -151,7 +162,7 @@ impl Snapshots {
         let (partition, newest) = all().max_by_key(|(_, run)| run.started_at)?;
         let others = || all().filter(move |(other, _)| *other != partition).map(|(_, run)| run);
         // The last marker alone is the snapshot of a single row, unless it may end what another partition has begun.
-        let earlier_end = others().filter(|run| run.has_last).map(|run| run.ended_at).chain(newest.previous_end).max();
+        let earlier_end = others().flat_map(|run| run.ends(newest.connector_run)).chain(newest.previous_end).max();
         let is_alone = earlier_end <= Some(newest.started_at) && others().all(|run| Some(run.ended_at) <= earlier_end);
         if newest.first_marker == Marker::Last && is_alone {
             let (runs, has_both_ends) = ([(partition, newest)].into(), newest.may_start_snapshot() && newest.has_last);
@@ -161,17 +172,20 @@ impl Snapshots {
         let may_be_first = |run: &&Run| run.first_marker != Marker::Last && run.may_start_snapshot();
         let first = self.runs.values().filter(may_be_first).max_by_key(|run| run.started_at);
         let start = first.or_else(|| self.runs.values().min_by_key(|run| run.started_at))?;
-        // Without a first marker, the run may have begun in an earlier snapshot, which ended in another partition.
-        let has_first_marker = start.first_marker == Marker::First;
-        let latest_event = self.runs.values().map(|run| run.ended_at).max()?;
-        let ends = self.runs.values().flat_map(|run| [run.previous_end, run.has_last.then_some(run.ended_at)]);
-        let limit = if has_first_marker { start.started_at } else { latest_event };
-        let previous_end = ends.flatten().filter(|end| *end < limit).max();
+        // The run may have begun in an earlier snapshot, which ended in another partition. If the connector marks first
+        // events, only another marker shows that, because `LogAppendTime` can put an event after its last marker.
+        let ends = || self.runs.values().flat_map(|run| run.ends(newest.connector_run));
+        let limit = match start.first_marker {
+            Marker::First => ends().fold(start.started_at, i64::max),
+            _ => self.runs.values().map(|run| run.ended_at).max()?,
+        };
+        let previous_end = ends().filter(|end| *end < limit).max();
+        let has_first_marker = start.first_marker == Marker::First && previous_end < Some(start.started_at);
         let started_at = previous_end.map_or(start.started_at, |end| start.started_at.max(end + 1));
         let is_alike =
             |run: &Run| (&run.source_position, run.connector_run) == (&start.source_position, start.connector_run);
         let is_part =
-            |run: &Run| run.ended_at >= start.started_at || is_alike(run) && Some(run.ended_at) > previous_end;
+            |run: &Run| Some(run.ended_at) > previous_end && (run.ended_at >= start.started_at || is_alike(run));
         let is_end = |run: &Run| run.has_last && run.ended_at >= newest.started_at.max(started_at);
         let has_both_ends = first.is_some() && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
@@ -216,9 +230,15 @@ impl Snapshot<'_> {
 
     /// No event of the snapshot is older. With `LogAppendTime`, even the first marker need not be the oldest.
     pub(super) fn earliest_time(&self) -> i64 {
-        let runs = self.runs.values().filter(|run| Some(run.ended_at) > self.previous_end);
-        let earliest = runs.map(|run| run.started_at).fold(self.started_at, i64::min);
+        let earliest = self.runs.values().map(|run| run.started_at).fold(self.started_at, i64::min);
         self.previous_end.map_or(earliest, |end| earliest.max(end + 1))
+    }
+
+    /// A streamed event before this time precedes all of the snapshot, during which the connector does not stream.
+    pub(super) fn streamed_before(&self) -> i64 {
+        let is_start_known = self.runs.values().any(|run| run.started_at == self.started_at);
+        let end = self.runs.values().filter(|run| run.has_last).map(|run| run.ended_at).max();
+        end.filter(|_| !is_start_known).unwrap_or(self.started_at)
     }
 
     pub(super) fn latest_time(&self) -> i64 {

@@ -15,7 +15,7 @@ enum Fault {
 #[derive(Clone, Debug)]
 enum Step {
     Put(i32),
-    /// The row is deleted without an event.
+    /// The row is deleted without an event, unless it is the last: the snapshot of an empty table has no events.
     Lose(i32),
     Snapshot,
     /// A round of the writer takes its end offsets before a new snapshot's events have reached this partition.
@@ -29,34 +29,57 @@ fn faults() -> impl Strategy<Value = Fault> {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let (put, lose) = ((0..6).prop_map(Step::Put), (1..6).prop_map(Step::Lose));
+    let (put, lose) = ((0..6).prop_map(Step::Put), (0..6).prop_map(Step::Lose));
     let rest = prop_oneof![Just(Step::Snapshot), (0..3).prop_map(Step::Race), Just(Step::Sync), Just(Step::Prune)];
-    let step = prop_oneof![1 => put, 1 => lose, 6 => rest];
+    let step = prop_oneof![1 => put, 2 => lose, 5 => rest];
     prop::collection::vec(step, 0..8)
 }
 
 struct World {
     source: Source,
     rows: BTreeSet<i32>,
+    /// The rows that the events show to exist: those of the latest snapshot, and those that were streamed since.
+    /// `None` after an interrupted snapshot.
+    revealed: Option<BTreeSet<i32>>,
     table: Table,
 }
 
 impl World {
+    /// The source has taken its initial snapshot.
+    fn new(partitions: i32, is_mongodb: bool, rows: i32) -> Self {
+        let source = Source { name: (if is_mongodb { "collection" } else { "table" }, "t"), ..Source::new(partitions) };
+        let mut world = Self { source, rows: (0..rows).collect(), revealed: None, table: Table::default() };
+        world.snapshot();
+        world
+    }
+
+    fn snapshot(&mut self) {
+        self.source.snapshot(&self.ids());
+        self.revealed = Some(self.rows.clone());
+    }
+
+    fn assert_right_or_flagged(&self) {
+        let Some(revealed) = &self.revealed else { return };
+        let is_right = self.table.keys().into_iter().eq(revealed.iter().map(|id| i64::from(*id)));
+        assert!(is_right || !self.table.problems().is_empty(), "silently wrong");
+    }
+
     fn ids(&self) -> Vec<i32> {
         self.rows.iter().copied().collect()
     }
 
     fn suffer(&mut self, fault: Fault) {
-        let (ids, source) = (self.ids(), &mut self.source);
         match fault {
             Fault::Crash(counts) => {
-                let partitions = source.partitions;
-                source.snapshot_of(&ids, |index, id| index < counts[(id % partitions) as usize]);
-                source.restarts += 1;
+                let partitions = self.source.partitions;
+                self.source.snapshot_of(&self.ids(), |index, id| index < counts[(id % partitions) as usize]);
+                self.source.restarts += 1;
+                self.revealed = None;
             }
             Fault::Retry(count) => {
-                let start = source.log.len();
-                source.snapshot(&ids);
+                let start = self.source.log.len();
+                self.snapshot();
+                let source = &mut self.source;
                 let last = source.log.last().unwrap().at;
                 let own = source.log[start..].iter().filter(|it| it.at.partition == last.partition);
                 let mut batch = own.cloned().collect::<Vec<_>>();
@@ -72,24 +95,48 @@ impl World {
             Step::Put(id) => {
                 self.source.stream("u", &[id]);
                 self.rows.insert(id);
+                self.revealed.iter_mut().for_each(|revealed| _ = revealed.insert(id));
             }
-            Step::Lose(id) => _ = self.rows.remove(&id),
-            Step::Snapshot => self.source.snapshot(&self.ids()),
+            Step::Lose(id) => _ = self.rows.len() > 1 && self.rows.remove(&id),
+            Step::Snapshot => self.snapshot(),
             Step::Race(partition) => {
                 let start = self.source.log.len();
-                self.source.snapshot(&self.ids());
+                self.snapshot();
                 let mut visible = self.source.clone();
                 let events = visible.log.split_off(start);
                 visible.log.extend(events.into_iter().filter(|it| it.at.partition != partition));
                 visible.sync(&mut self.table);
             }
-            Step::Sync => self.source.sync(&mut self.table),
+            Step::Sync => {
+                self.source.sync(&mut self.table);
+                self.assert_right_or_flagged();
+            }
             Step::Prune => {
                 self.source.sync(&mut self.table);
                 if let Ok(kept) = self.table.prune() {
                     assert!(self.rows.iter().all(|id| kept.contains(&i64::from(*id))), "a live row was pruned");
                 }
+                self.assert_right_or_flagged();
             }
+        }
+    }
+}
+
+#[test]
+fn a_deleted_row_is_flagged_when_a_partition_cannot_tell_two_snapshots_apart() {
+    use self::Step::{Lose, Put, Snapshot};
+    for is_mongodb in [false, true] {
+        for (partitions, rows, before, fault, after) in [
+            (2, 2, &[Lose(1), Snapshot][..], None, &[][..]),
+            (2, 2, &[Put(1), Lose(1), Snapshot], None, &[]),
+            (2, 2, &[], Some(Fault::Crash([1, 0, 0])), &[Lose(0), Snapshot]),
+            (3, 6, &[Lose(1)], Some(Fault::Retry(2)), &[]),
+        ] {
+            let mut world = World::new(partitions, is_mongodb, rows);
+            before.iter().for_each(|step| world.apply(step));
+            fault.into_iter().for_each(|fault| world.suffer(fault));
+            after.iter().for_each(|step| world.apply(step));
+            assert_ne!(world.source.synced().problems(), [], "{before:?}, {fault:?}, {after:?}");
         }
     }
 }
@@ -98,13 +145,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases * 4, ..ProptestConfig::default() })]
 
     #[test]
-    fn pruning_keeps_every_live_row_and_the_advice_repairs_the_table(
-        (partitions, is_mongodb) in (1..4, any::<bool>()),
+    fn a_table_is_right_or_flagged_and_the_advice_repairs_it_without_losing_a_row(
+        (partitions, is_mongodb, rows) in (1..4, any::<bool>(), 2..7),
         (before, fault, after) in (steps(), faults(), steps()),
     ) {
-        let source = Source { name: (if is_mongodb { "collection" } else { "table" }, "t"), ..Source::new(partitions) };
-        let mut world = World { source, rows: (0..6).collect(), table: Table::default() };
-        world.apply(&Step::Snapshot);
+        let mut world = World::new(partitions, is_mongodb, rows);
         before.iter().for_each(|step| world.apply(step));
         world.suffer(fault);
         after.iter().for_each(|step| world.apply(step));
