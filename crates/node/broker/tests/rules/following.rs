@@ -300,6 +300,21 @@ pub(crate) fn a_follower_cuts_what_differs_before_it_takes_more_for_committed() 
     assert_eq!((partition.log_end(), partition.high_watermark()), (Offset(4), Offset(2)));
 }
 
+/// Otherwise an unclean leader would let it keep a start that is above new records.
+#[test]
+fn a_blank_follower_does_not_fetch_with_an_earlier_log_start() {
+    let (mut cluster, partition) = follower();
+    first_records(&partition, &[9, 9], 2, &cluster);
+    let trimmed = LeaderResponse { high_watermark: Offset(2), log_start: Offset(1), ..NOTHING };
+    let (_, checkpoint) = partition.handle_fetch_response(position(&partition), &trimmed, cluster.now);
+    _ = partition.handle_out_of_range(position(&partition), Offset(5), Offset(5), cluster.now);
+    assert_eq!(partition.next_fetch(), NextFetch::Nowhere);
+    cluster.node(2).replicas.apply_effects(&partition, checkpoint);
+    cluster.step();
+    let NextFetch::At(wanted) = partition.next_fetch() else { panic!("it follows") };
+    assert_eq!((wanted.log_start, wanted.position.offset), (Offset(5), Offset(5)));
+}
+
 /// The first leader may still have a value, and the second may have purged its tombstone.
 #[test]
 fn a_copy_from_a_leader_that_is_purged_further_than_it_is_compacted_is_not_continued_elsewhere() {

@@ -281,6 +281,12 @@ impl Partition {
             _ if self.is_offline() || self.is_withdrawn() => NextFetch::Nowhere,
             None => NextFetch::Nowhere,
             Some(_) if inner.must_sync(&config, &self.topic) => NextFetch::AfterSync,
+            // With its saved start, the leader would not see that the log is blank. The checkpoint wakes the fetcher.
+            Some(Position { offset, last_epoch, .. })
+                if inner.saved_start.is_some() && follower::is_blank(inner.log.start()..offset, last_epoch) =>
+            {
+                NextFetch::Nowhere
+            }
             Some(position) => {
                 // The leader answers DeleteRecords by it.
                 let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
