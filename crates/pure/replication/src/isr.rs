@@ -140,7 +140,7 @@ struct Follower {
     is_in_sync: bool,
     /// Whether it is an eligible leader replica, or may have just become one.
     is_in_elr: bool,
-    /// Whether it was one until it restarted uncleanly. Unlike the ELR, this can outlast an unclean election.
+    /// Whether it is in the last known ELR. An unclean election clears the ELR, but may leave this set.
     is_last_known: bool,
     /// The end of its log; `None` until it has fetched from this leader.
     log_end: Option<Offset>,
