@@ -31,22 +31,23 @@ use protocol::{
             OngoingTopicReassignment,
         },
     },
-    sorted::SortedSet,
-    types::BrokerId,
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, LeaderEpoch, Monotonic},
 };
 
 use super::{
-    Controller, Outcome,
+    Controller, Outcome, Sessions,
     create_partitions::AssignmentError,
     elections::ELECTIONS_MAX,
     leader_and_isr::ElectionConfigs,
     partition_change::{NO_LEADER, PartitionChange},
-    unclean_recovery::is_isr_in_doubt,
+    unclean_recovery::{PartitionKey, is_isr_in_doubt},
 };
 use crate::{
     Image, MetadataRecord,
     config::topic_rules::{REPLICATION_FACTOR, TopicRules, Violation},
-    image::{Condition, PartitionImage, TopicImage},
+    gate::MilenaVersion,
+    image::{Condition, LeaderRecoveryState, PartitionImage, TopicImage},
     racks::{ReplicaRacks, rack_of},
     topic_name,
 };
@@ -231,9 +232,43 @@ impl Controller {
 
     /// Completes the reassignments that only an earlier minimum of replicas or racks has held back.
     pub(super) fn complete_reassignments(&self) -> Outcome<()> {
+        self.complete_trusting(|_| false)
+    }
+
+    /// Completes the reassignments that wait for an unclean leader which will not report its recovery: Apache Kafka and
+    /// earlier releases only do that with an ISR change. Instead, such a leader has to stay alive and keep up with the
+    /// metadata for long enough that it would have reported a failed log directory.
+    ///
+    /// `first_seen` records when a call first found each of these leaders.
+    pub(super) fn complete_unreported_reassignments(
+        &self,
+        sessions: &Sessions,
+        first_seen: &mut SortedMap<(PartitionKey, LeaderEpoch), Monotonic>,
+        now: Monotonic,
+    ) -> Outcome<()> {
+        let (earlier, mut trusted) = (std::mem::take(first_seen), SortedSet::new());
+        for (topic, index, partition) in self.image().topics.partitions_in(Condition::Reassigning) {
+            if partition.leader_recovery_state == LeaderRecoveryState::Recovering
+                && let Some(leader) = partition.leader.and_then(|id| self.image().cluster.broker(id))
+                && MilenaVersion::of(&leader.features) < MilenaVersion::LATEST
+                && !self.doubted.contains_key(&leader.id)
+            {
+                let term = ((topic.id, index), partition.leader_epoch);
+                let since = earlier.get(&term).copied().unwrap_or(now);
+                first_seen.insert(term, since);
+                if sessions.last_heard(leader.id) >= since.plus_ms(sessions.recent_ms()) {
+                    trusted.insert((topic.id, index));
+                }
+            }
+        }
+        self.complete_trusting(|key| trusted.contains(&key))
+    }
+
+    fn complete_trusting(&self, trusts_leader: impl Fn(PartitionKey) -> bool) -> Outcome<()> {
         let reassigning = self.with_configs(self.image().topics.partitions_in(Condition::Reassigning));
         let records = reassigning.filter_map(|(topic, index, partition, configs)| {
             let change = PartitionChange::new(self.image(), partition, ElectionConfigs { unclean: false, ..configs });
+            let change = PartitionChange { trusts_leader: trusts_leader((topic.id, index)), ..change };
             let record = change.record(topic.id, index)?;
             let completes = record.adding_replicas.is_some() || record.removing_replicas.is_some();
             (completes && record.leader != NO_LEADER).then_some(record)
@@ -258,7 +293,7 @@ impl Controller {
         let mut configs = self.election_configs(topic);
         configs.unclean = false;
         let unchanged = PartitionChange::new(self.image(), partition, configs);
-        PartitionChange { replicas, removing, adding, is_reassignment_request: true, ..unchanged }
+        PartitionChange { replicas, removing, adding, trusts_leader: true, ..unchanged }
     }
 
     /// Removes the replicas that a reassignment has added, and keeps those that it would have removed.

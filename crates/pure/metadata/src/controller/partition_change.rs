@@ -77,8 +77,8 @@ pub(super) struct PartitionChange<'a> {
     pub(super) longest: Vec<BrokerId>,
     /// Whether the leader itself requests the change. Then it is alive, and has everything that was acknowledged.
     pub(super) is_leaders_wish: bool,
-    /// Whether an operator has just asked for `replicas`.
-    pub(super) is_reassignment_request: bool,
+    /// Whether a reassignment may complete although its unclean leader has not reported that it has recovered.
+    pub(super) trusts_leader: bool,
     /// Brokers that keep the partitions that they lead, but get no new ones.
     pub(super) doubted: &'a Doubted,
     /// Replicas that are elected only as a last resort.
@@ -114,7 +114,7 @@ impl<'a> PartitionChange<'a> {
             emptied: None,
             longest: Vec::new(),
             is_leaders_wish: false,
-            is_reassignment_request: false,
+            trusts_leader: false,
             doubted: configs.doubted,
             impairments: configs.impairments,
         }
@@ -199,7 +199,7 @@ impl<'a> PartitionChange<'a> {
         // An ISR that only names the logs to compare does not show who has all records.
         let is_in_doubt = is_isr_in_doubt(self.partition) || self.emptied.is_some();
         // A leader from outside the ISR may fail before it takes over. The next one would then need the old replicas.
-        let is_unconfirmed = self.recovery == LeaderRecoveryState::Recovering && !self.is_reassignment_request;
+        let is_unconfirmed = self.recovery == LeaderRecoveryState::Recovering && !self.trusts_leader;
         if self.removing.is_empty() && self.adding.is_empty() || is_in_doubt || is_unconfirmed {
             return;
         }

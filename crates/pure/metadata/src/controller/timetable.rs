@@ -5,11 +5,12 @@
 use std::fmt;
 
 use protocol::{
+    sorted::SortedMap,
     stored::metadata::NoOpRecord,
-    types::{BrokerId, Monotonic, Now, Offset},
+    types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 
-use super::{Controller, Outcome, Sessions};
+use super::{Controller, Outcome, Sessions, unclean_recovery::PartitionKey};
 use crate::{MetadataRecord, config::BrokerLayers};
 
 /// What was due.
@@ -23,7 +24,7 @@ pub enum Due {
     Balance,
     /// Partitions without a leader get one that may lack records.
     Unclean,
-    /// Reassignments complete, because fewer replicas or racks must be in sync now.
+    /// Reassignments complete, because fewer replicas or racks must be in sync now, or an unclean leader is trusted.
     Reassign,
     /// The log notes how long brokers or directories have been away; see [`unclean_recovery`](super::unclean_recovery).
     Time,
@@ -62,6 +63,8 @@ pub struct Timetable {
     balance_ms: u64,
     unclean_at: Monotonic,
     unclean_ms: u64,
+    /// See [`complete_unreported_reassignments`](Controller::complete_unreported_reassignments).
+    unreported_leaders: SortedMap<(PartitionKey, LeaderEpoch), Monotonic>,
     /// The [`unclean_recovery_version`](Controller::unclean_recovery_version) when logs were last compared.
     recovered: Option<u64>,
     /// The last change of a minimum after which the reassignments were checked.
@@ -90,6 +93,7 @@ impl Timetable {
             balance_ms,
             unclean_at: now.plus_ms(unclean_ms),
             unclean_ms,
+            unreported_leaders: SortedMap::new(),
             recovered: None,
             minimums_checked: None,
             fenced: Vec::new(),
@@ -158,6 +162,10 @@ impl Controller {
             }
         }
         if timetable.unclean_at <= now {
+            let outcome = self.complete_unreported_reassignments(sessions, &mut timetable.unreported_leaders, now);
+            if !outcome.records.is_empty() {
+                return Some(outcome.map(|()| Due::Reassign));
+            }
             let outcome = self.elect_unclean_leaders();
             if !outcome.response {
                 timetable.unclean_at = now.plus_ms(timetable.unclean_ms);

@@ -228,6 +228,38 @@ fn an_unclean_leader_completes_a_reassignment_only_once_it_has_reported_or_on_re
 }
 
 #[test]
+fn a_reassignment_completes_without_the_report_of_a_kafka_leader_that_stays_healthy() {
+    for (is_kafka, is_heard, is_doubted) in
+        [(true, true, false), (false, true, false), (true, false, false), (true, true, true)]
+    {
+        let mut world = world(&[1, 2]);
+        let features = if is_kafka { features::supported(false) } else { features::registered(false) };
+        let request = BrokerRegistrationRequest { features, ..registration_of(3, 2) };
+        world.apply(world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap());
+        world.beat(3, false);
+        assert_eq!(reassign(&mut world, Some(&[3, 2]), false), ErrorCode::NONE);
+        let leader_recovery_state = LeaderRecoveryState::Recovering.code();
+        let elected = PartitionChangeRecord { leader: BrokerId(3), isr: Some(ids(&[3])), ..Default::default() };
+        world.change("t", 0, PartitionChangeRecord { leader_recovery_state, ..elected });
+        world.controller.note_refusing(BrokerId(3), is_doubted);
+        let mut timetable = Timetable::begin(world.controller.layers(), world.now);
+        let is_complete = [(); 2].map(|()| {
+            world.now = world.now.plus_ms(300_000);
+            world.sessions = Sessions::begin(SESSION_MS, world.controller.image(), world.now);
+            if !is_heard {
+                // Its session is so long that it has not been fenced yet.
+                world.sessions = Sessions::begin(u64::from(u32::MAX), world.controller.image(), Monotonic::default());
+            }
+            while let Some(outcome) = world.controller.due(&world.sessions, &mut timetable, world.now) {
+                world.apply(outcome);
+            }
+            !world.partition("t", 0).is_reassigning()
+        });
+        assert_eq!(is_complete, [false, is_kafka && is_heard && !is_doubted], "{is_kafka} {is_heard} {is_doubted}");
+    }
+}
+
+#[test]
 fn fewer_replicas_wait_until_all_that_stay_are_in_sync() {
     let mut world = world(&[1, 2, 3]);
     agree(&mut world, &[1, 2]);
