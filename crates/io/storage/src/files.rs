@@ -1,7 +1,7 @@
 //! The `milena.*` files in a log directory, and how a node opens each. Apache Kafka ignores all of them.
 //!
-//! Not listed are temporary files, and batches that were set aside for the operator: `milena.truncated-*`,
-//! `milena.outdated-*` and `milena.corrupt-*`.
+//! Not listed are temporary files, the empty `milena.compacted-*`, and batches that were set aside for the operator:
+//! `milena.truncated-*`, `milena.outdated-*` and `milena.corrupt-*`.
 
 use crate::{active_index, manifest, producer_state, segment_list, shared, space};
 

@@ -52,6 +52,7 @@ use crate::{
 };
 
 mod append;
+pub(crate) mod basis;
 mod cleaning;
 mod cold;
 mod deadlines;

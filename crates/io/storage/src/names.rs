@@ -13,7 +13,7 @@
 
 use std::{fmt::Write as _, path::Path, path::PathBuf};
 
-use protocol::types::{Offset, TopicPartition, Uuid};
+use protocol::types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 /// The longest name of a directory.
 const DIR_NAME_MAX: usize = 255;
@@ -63,6 +63,8 @@ pub(crate) enum FileName {
     Start(Offset),
     /// `milena.segments.from-<offset>`: a segment list that could not be updated because the disk was full.
     DeferredList(Offset),
+    /// `milena.compacted-<offset>-<epoch>`: the saved compaction basis.
+    Basis(LeaderEpoch, Offset),
     /// A segment that was set aside until the log has been copied again.
     Outdated,
     /// Corrupt or truncated batches that were set aside for the operator.
@@ -73,6 +75,7 @@ pub(crate) enum FileName {
 
 pub(crate) const START_PREFIX: &str = "milena.start-";
 pub(crate) const DEFERRED_LIST_PREFIX: &str = "milena.segments.from-";
+pub(crate) const BASIS_PREFIX: &str = "milena.compacted-";
 pub(crate) const OUTDATED_PREFIX: &str = "milena.outdated-";
 pub(crate) const TRUNCATED_PREFIX: &str = "milena.truncated-";
 pub(crate) const CORRUPT_PREFIX: &str = "milena.corrupt-";
@@ -87,6 +90,12 @@ pub(crate) fn parse_file_name(name: &str) -> FileName {
     }
     if let Some(first) = offset_after(DEFERRED_LIST_PREFIX) {
         return FileName::DeferredList(first);
+    }
+    if let Some((end, epoch)) = name.strip_prefix(BASIS_PREFIX).and_then(|rest| rest.split_once('-'))
+        && let (Ok(end @ 1..), Ok(epoch @ 0..)) = (end.parse::<i64>(), epoch.parse::<i32>())
+        && name == format!("{BASIS_PREFIX}{end}-{epoch}")
+    {
+        return FileName::Basis(LeaderEpoch(epoch), Offset(end));
     }
     if name.starts_with(OUTDATED_PREFIX) {
         return FileName::Outdated;
@@ -215,6 +224,9 @@ mod tests {
             ("00000000000000000042-0000000003.checkpoint", FileName::Other),
             ("-0000000000000000042.log", FileName::Other),
             ("partition.metadata", FileName::Other),
+            ("milena.compacted-42-3", FileName::Basis(LeaderEpoch(3), Offset(42))),
+            ("milena.compacted-042-3", FileName::Other),
+            ("milena.compacted-42--1", FileName::Other),
             ("milena.producers.tmp", FileName::Leftover),
         ] {
             assert_eq!(parse_file_name(name), meaning, "{name}");

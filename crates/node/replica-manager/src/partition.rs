@@ -13,7 +13,8 @@
 //! effects come back as a value ([`PartitionEffects`]), and the caller acts on them after the lock is released.
 //!
 //! Syncs, renames and unlinks run under the lock only when a log is opened, truncated, deleted or moved to another
-//! directory, or reuses another log's directory name. Compaction takes the lock only to select and replace segments.
+//! directory, reuses another log's directory name, or saves the compaction basis of another replica. Compaction takes
+//! the lock only to select and replace segments.
 //!
 //! Source: Kafka `Partition`, `ReplicaManager`.
 
@@ -79,6 +80,7 @@ pub use role::PartitionState;
 pub use tiering::{LogView, RetentionView};
 pub use transactions::{MarkerResult, OpenTransaction, TransactionEnd};
 
+pub(crate) use compaction::save_source_basis;
 pub(crate) use effects::CommitPromise;
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition";

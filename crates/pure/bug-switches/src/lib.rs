@@ -53,6 +53,7 @@
 //! | `epoch-begins-with-first-record` | A leader knows its epoch only once it has a record of it | KAFKA-7415 |
 //! | `other-records-count` | A fetch counts although the follower's log differs | KAFKA-13141 |
 //! | `blank-follower-keeps-start` | An empty follower keeps a log start from before an unclean election | Apache Kafka |
+//! | `copy-survives-lost-basis` | A follower keeps gaps although the records that caused them are lost | Apache Kafka |
 //! | `commits-before-it-truncates` | A follower takes over the high watermark before it truncates | KAFKA-14704 |
 //! | `late-answer-counts` | A late answer of an earlier leader truncates committed records | KAFKA-18991, KAFKA-13207 |
 //! | `commits-below-min-isr` | Records are committed with fewer in sync than `min.insync.replicas` | KAFKA-15583 |

@@ -85,6 +85,8 @@ pub struct FetchPartition {
     pub log_start: Offset,
     /// How far a follower has compacted its log; -1 if it does not say.
     pub cleaned_offset: Offset,
+    /// A follower's [compaction basis](crate::follower::compacted), until its log has reached that.
+    pub compaction_basis: Option<crate::follower::EpochEnd>,
 }
 
 /// The part of a partition's response on which the next response depends.

@@ -23,6 +23,7 @@
 
 use protocol::{
     ErrorCode, bugs,
+    messages::fetch::EpochEndOffset,
     types::{LeaderEpoch, Offset, OffsetRange},
 };
 
@@ -51,6 +52,32 @@ pub struct EpochEnd {
     pub epoch: LeaderEpoch,
     /// The offset after its last record.
     pub end: Offset,
+}
+
+impl EpochEnd {
+    /// Reads a field of a Fetch request or response; `None` if it is not set.
+    #[must_use]
+    pub fn from_wire(field: &EpochEndOffset) -> Option<Self> {
+        (field.epoch >= 0).then_some(Self { epoch: LeaderEpoch(field.epoch), end: field.end_offset })
+    }
+
+    /// Whether a log lacks some of the records up to `other`, if this is its end of `other`'s epoch.
+    #[must_use]
+    pub fn falls_short_of(self, other: Self) -> bool {
+        self.epoch < other.epoch || self.end < other.end
+    }
+}
+
+impl From<(LeaderEpoch, Offset)> for EpochEnd {
+    fn from((epoch, end): (LeaderEpoch, Offset)) -> Self {
+        Self { epoch, end }
+    }
+}
+
+impl From<EpochEnd> for EpochEndOffset {
+    fn from(EpochEnd { epoch, end }: EpochEnd) -> Self {
+        Self { epoch: epoch.0, end_offset: end }
+    }
 }
 
 /// What a follower has to do after an answer.
@@ -98,7 +125,7 @@ pub fn fetched(
 
 /// Source: Kafka `AbstractFetcherThread.getOffsetTruncationState`.
 fn truncate(position: Position, leader: EpochEnd, own: Option<EpochEnd>) -> Next {
-    let diverges = leader.epoch < position.last_epoch || leader.end < position.offset;
+    let diverges = leader.falls_short_of(EpochEnd { epoch: position.last_epoch, end: position.offset });
     if !diverges || leader.end < Offset::ZERO {
         // The answer contradicts itself. Truncating would change nothing, and the follower would repeat it forever.
         return Next::BackOff;

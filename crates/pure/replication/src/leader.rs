@@ -284,12 +284,19 @@ impl<W> Leader<W> {
     /// A follower that could win a clean election keeps its offset, because its end must not go back. It has been in
     /// sync since the last unclean election, so its start is from a deletion that this leader has missed.
     pub fn restart_blank_follower(&mut self, id: BrokerId, offset: Offset, log_start: Offset) -> Option<EpochEnd> {
-        if offset <= log_start || self.isr.may_lead(id) || bugs::on("blank-follower-keeps-start") {
-            return None;
+        let restarts = offset > log_start && !bugs::on("blank-follower-keeps-start") && self.allow_restart(id);
+        restarts.then_some(EpochEnd { epoch: self.epoch, end: log_start })
+    }
+
+    /// Prepares to make a follower start its log over. Returns `false` if it could win a clean election, and so must
+    /// keep its log.
+    pub fn allow_restart(&mut self, id: BrokerId) -> bool {
+        if self.isr.may_lead(id) {
+            return false;
         }
         // Otherwise an earlier fetch could still admit it to the ISR.
         self.isr.forget_progress(id);
-        Some(EpochEnd { epoch: self.epoch, end: log_start })
+        true
     }
 
     /// Checks which followers have lagged for too long. Returns the same as

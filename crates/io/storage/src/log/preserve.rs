@@ -16,7 +16,7 @@ use std::{
 
 use protocol::types::{LeaderEpoch, Offset, Timestamp};
 
-use super::{AppendError, DiskError, Log, TruncateError, outdated::LastRead};
+use super::{AppendError, DiskError, Log, TruncateError, basis::Basis, outdated::LastRead};
 use crate::{
     disk::{Disk, DiskFile, FileRange, Open},
     names::{CORRUPT_PREFIX, FileName, OUTDATED_PREFIX, TRUNCATED_PREFIX, parse_file_name},
@@ -38,6 +38,8 @@ pub(super) struct Preserved {
     /// Whether [`KEEP_OUTDATED`] is known to exist.
     is_outdated_kept: bool,
     pub(super) last_read: LastRead,
+    /// The [compaction basis](super::basis) that has a file.
+    pub(super) basis: Option<Basis>,
     /// Grows whenever the log may have set files aside, or removed them. A move copies them again then.
     pub(super) version: u64,
 }
@@ -66,6 +68,10 @@ impl Log {
     /// # Errors
     /// As for `truncate_fully`.
     pub fn restart_outdated(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
+        // A crash would leave the first segments, without the records for which they were compacted.
+        if let Some(basis) = self.compaction_basis(self.end).filter(|_| at < self.end) {
+            self.save_basis(basis)?;
+        }
         // Each abandoned copy would take more of the space that the next one needs.
         let end = self.end;
         let is_redundant = self.preserved.outdated_end >= Some(end) && !self.preserved.is_outdated_kept;
@@ -75,8 +81,9 @@ impl Log {
         self.preserved.last_read = LastRead::default();
         let truncated = self.truncate_fully(at, now);
         self.preserved.prefix = None;
-        self.preserved.outdated_end = self.preserved.outdated_end.max(truncated.is_ok().then_some(end));
-        truncated
+        truncated?;
+        self.preserved.outdated_end = self.preserved.outdated_end.max(Some(end));
+        self.replace_basis(None).map_err(|error| self.shared.to_append_error(&error).into())
     }
 
     /// Like [`restart_outdated`](Self::restart_outdated), but [keeps](Self::keep_outdated) the segments for good. They
@@ -116,7 +123,8 @@ impl Log {
     /// start finds the remaining files.
     pub fn remove_outdated(&mut self) {
         if self.preserved.has_outdated {
-            self.preserved = Preserved { version: self.preserved.version + 1, ..Preserved::default() };
+            let Preserved { basis, version, .. } = self.preserved;
+            self.preserved = Preserved { basis, version: version + 1, ..Preserved::default() };
             _ = self.remove_or_rename_outdated();
         }
     }

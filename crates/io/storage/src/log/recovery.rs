@@ -421,6 +421,7 @@ impl Log {
                 FileName::DeferredList(first) => listing.deferred_list = listing.deferred_list.max(Some(first)),
                 FileName::Leftover if bugs::on("leftovers-stay") => {}
                 FileName::Leftover => self.shared.disk.unlink(&path)?,
+                FileName::Basis(epoch, end) => self.load_basis((epoch, end))?,
                 FileName::Outdated => self.preserved.has_outdated = true,
                 FileName::Other => listing.has_quarantine |= entry.name == super::listed::QUARANTINE_FILE,
                 FileName::Cleaned(_) | FileName::Swap(..) | FileName::SetAside => {}

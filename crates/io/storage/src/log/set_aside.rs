@@ -101,7 +101,8 @@ fn sizes(disk: &dyn Disk, dir: &Path) -> Result<SortedMap<String, u64>, DiskErro
         entries => entries?,
     };
     let names = entries.into_iter().map(|entry| entry.name);
-    let names = names.filter(|name| matches!(parse_file_name(name), FileName::Outdated | FileName::SetAside));
+    let names = names
+        .filter(|name| matches!(parse_file_name(name), FileName::Basis(..) | FileName::Outdated | FileName::SetAside));
     let sizes = names.map(|name| Ok((name.clone(), disk.size(&dir.join(name))?)));
     sizes.filter(|size| !size.as_ref().is_err_and(DiskError::is_missing)).collect()
 }

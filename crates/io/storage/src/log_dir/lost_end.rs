@@ -9,6 +9,7 @@ use protocol::types::{LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid};
 use super::LogDir;
 use crate::{
     Checkpoint, DiskError, Log, LogConfig, LostEnd, OpenError, OpenWarning,
+    log::basis,
     names::{DirName, parse_dir_name},
 };
 
@@ -71,6 +72,13 @@ impl LogDir {
         let is_outdated = self.checkpoint(Checkpoint::Cleaner, partition).is_some_and(|cleaned| cleaned > end);
         if lost.end == Offset::ZERO || is_outdated && may_miss_tombstones {
             return self.start_empty(partition, unique);
+        }
+        // Compaction may have removed records in favor of the lost ones. The evidence for that changes below.
+        if let committed @ (LeaderEpoch(0..), to) = self.committed_before(partition, lost)
+            && end < to
+            && self.checkpoint(Checkpoint::Cleaner, partition).is_some()
+        {
+            basis::create(&*self.shared.disk, &self.path().join(partition.to_string()), committed)?;
         }
         if !lost.was_synced {
             // Without this evidence, recovery truncates the corrupt batch.

@@ -38,6 +38,7 @@ use protocol::{
 use replica_manager::{FetchIsolation, HolePolicy, broker_liveness};
 use replication::{
     fetch_session::{FetchContext, FetchPartition, SessionRequest, TopicKey},
+    follower::EpochEnd,
     isr::{FollowerFetch, NO_BROKER_EPOCH},
 };
 use server_common::{Permissions, Reply, RequestContext, WithFileRanges};
@@ -200,6 +201,7 @@ fn requested_partitions(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPar
             last_fetched_epoch: partition.last_fetched_epoch,
             log_start: partition.log_start_offset,
             cleaned_offset: partition.cleaned_offset,
+            compaction_basis: EpochEnd::from_wire(&partition.compaction_basis),
         }));
     }
     partitions

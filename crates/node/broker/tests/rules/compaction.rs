@@ -28,6 +28,7 @@ use crate::{
 };
 
 mod repairs;
+pub(crate) mod unclean_elections;
 
 /// A topic that is compacted as soon as anything in it can be; each batch has a segment of its own.
 const EAGER: &[(&str, &str)] =
@@ -117,8 +118,11 @@ fn replicated_with(configs: &[(&'static str, &'static str)]) -> Cluster {
         ("log.retention.check.interval.ms", "1000"),
         UNVERIFIED[0],
     ];
-    let mut cluster = Cluster::new(3, &settings);
-    cluster.until("a cluster of three", is_agreed);
+    with_topic(Cluster::new(3, &settings), configs)
+}
+
+fn with_topic(mut cluster: Cluster, configs: &[(&'static str, &'static str)]) -> Cluster {
+    cluster.until("a cluster", is_agreed);
     let config = |&(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
         name: name.into(),
         value: Some(value.into()),
@@ -142,6 +146,10 @@ fn write(cluster: &mut Cluster, at: usize, key: &str, value: Option<&str>) {
     let request = produce_request(-1, &[("t", 0, pairs(CompressionType::None, &[(key, value)]))]);
     assert_eq!(only_produced(cluster.ask(at, 11, &request)).error_code, ErrorCode::NONE);
     cluster.pass(1000);
+}
+
+fn segment(offset: i64) -> std::path::PathBuf {
+    format!("/data/t-0/{offset:020}.log").into()
 }
 
 fn values_of_a(cluster: &mut Cluster, at: usize) -> Vec<Option<String>> {

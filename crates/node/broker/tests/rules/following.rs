@@ -268,6 +268,7 @@ const NOTHING: LeaderResponse<'static> = LeaderResponse {
     cleaned_by_all: Offset::NONE,
     purged: Offset::NONE,
     cleaned: Offset::NONE,
+    compaction_basis: None,
     repair_count: 0,
     records: &[],
 };

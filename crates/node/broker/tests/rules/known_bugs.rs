@@ -4,7 +4,10 @@ use protocol::bugs;
 
 use crate::{
     blank_replicas::a_blank_replica_deletes_no_records_that_follow_an_unclean_election,
-    compaction::a_replica_from_an_old_backup_does_not_bring_deleted_keys_back,
+    compaction::{
+        a_replica_from_an_old_backup_does_not_bring_deleted_keys_back,
+        unclean_elections::a_value_returns_to_a_replica_that_was_copying_the_log,
+    },
     corrupt_remote_segments::a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted,
     following::{
         a_follower_cuts_what_differs_before_it_takes_more_for_committed,
@@ -50,7 +53,7 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 31] = [
+const BUGS: [(&str, fn()); 32] = [
     ("reads-are-not-verified", consumers_get_every_record_although_each_replica_is_corrupt),
     ("segment-list-is-ignored", the_oldest_segment_comes_back_instead_of_moving_the_log_start),
     ("outdated-follower-continues", a_replica_from_an_old_backup_does_not_bring_deleted_keys_back),
@@ -66,6 +69,7 @@ const BUGS: [(&str, fn()); 31] = [
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),
     ("blank-follower-keeps-start", a_blank_replica_deletes_no_records_that_follow_an_unclean_election),
+    ("copy-survives-lost-basis", a_value_returns_to_a_replica_that_was_copying_the_log),
     ("other-records-count", a_follower_with_other_records_commits_nothing),
     ("commits-before-it-truncates", a_follower_cuts_what_differs_before_it_takes_more_for_committed),
     ("late-answer-counts", an_answer_from_before_an_election_changes_nothing),

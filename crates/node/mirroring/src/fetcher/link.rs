@@ -295,7 +295,10 @@ impl Link {
             if !std::mem::replace(&mut slot.is_in_session, true) {
                 self.session.lost();
             }
-            self.session.want(key, Wanted { position, log_start: Offset::NONE, cleaned_offset: Offset::NONE });
+            self.session.want(
+                key,
+                Wanted { position, log_start: Offset::NONE, cleaned_offset: Offset::NONE, compaction_basis: None },
+            );
         }
     }
 

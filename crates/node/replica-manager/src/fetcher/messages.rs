@@ -48,6 +48,7 @@ pub(super) fn fetch(
         last_fetched_epoch: wanted.position.last_epoch,
         log_start_offset: wanted.log_start,
         cleaned_offset: wanted.cleaned_offset,
+        compaction_basis: wanted.compaction_basis.map(Into::into).unwrap_or_default(),
         partition_max_bytes: limit(size.partition_bytes()),
         ..FetchPartition::default()
     };
@@ -80,17 +81,15 @@ pub(super) fn fetch(
 
 /// The leader's response for a partition.
 pub(super) fn leader_response<'a>(data: &'a PartitionData<'_>) -> LeaderResponse<'a> {
-    let diverging = &data.diverging_epoch;
-    let diverging =
-        (diverging.epoch >= 0).then_some(EpochEnd { epoch: LeaderEpoch(diverging.epoch), end: diverging.end_offset });
     LeaderResponse {
         error: data.error_code,
-        diverging,
+        diverging: EpochEnd::from_wire(&data.diverging_epoch),
         high_watermark: data.high_watermark,
         log_start: data.log_start_offset,
         cleaned_by_all: data.cleaned_offset,
         purged: data.purged_offset,
         cleaned: data.leader_cleaned_offset,
+        compaction_basis: EpochEnd::from_wire(&data.compaction_basis),
         repair_count: data.repair_count,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }

@@ -13,8 +13,9 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, Now, Offset, Timestamp},
 };
+use replication::{follower::EpochEnd, repair::is_compacted};
 use storage::{
-    CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
+    CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, Log, RetiredSegments, compaction::CleanedGroup,
 };
 
 use super::{AppendError, OpenPartition, Partition, PartitionState};
@@ -28,7 +29,22 @@ pub(super) struct CleanedOffsets {
     last_from: Option<Offset>,
 }
 
+/// Saves the compaction basis of another replica, if its `records` for the offset `asked` have gaps.
+pub(crate) fn save_source_basis(
+    log: &mut Log,
+    basis: Option<EpochEnd>,
+    records: &[u8],
+    asked: Offset,
+) -> Result<(), storage::AppendError> {
+    basis.filter(|_| is_compacted(records, asked)).map_or(Ok(()), |basis| log.save_basis((basis.epoch, basis.end)))
+}
+
 impl OpenPartition {
+    /// The saved compaction basis, while the log ends before it.
+    pub(super) fn unreached_basis(&self) -> Option<EpochEnd> {
+        self.log.saved_basis().map(EpochEnd::from).filter(|basis| basis.end > self.log.end())
+    }
+
     /// How far this replica has compacted its log; -1 if the topic is not compacted.
     pub(super) fn cleaned_offset(&self) -> Offset {
         self.log.cleaned_offset().unwrap_or(Offset::NONE)

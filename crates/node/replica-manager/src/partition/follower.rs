@@ -29,7 +29,9 @@ use replication::{
 };
 use storage::CopyEnd;
 
-use super::{OpenPartition, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role};
+use super::{
+    OpenPartition, Partition, PartitionConfig, PartitionEffects, PartitionState, State, role::Role, save_source_basis,
+};
 
 const LOG_TARGET: &str = "milena_broker::replicas::partition::following";
 
@@ -51,6 +53,8 @@ pub struct LeaderResponse<'a> {
     /// How far the leader's own log is compacted; -1 if it does not say. That can be below `purged` after a repair, or
     /// a copy from Apache Kafka.
     pub cleaned: Offset,
+    /// See [`follower::compacted`]. Apache Kafka and earlier releases do not report it.
+    pub compaction_basis: Option<EpochEnd>,
     /// See [`LeaderLog::repair_count`].
     pub repair_count: i32,
     /// Batches; the last one may be incomplete.
@@ -290,7 +294,8 @@ impl Partition {
             Some(position) => {
                 // The leader answers DeleteRecords by it.
                 let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
-                NextFetch::At(Wanted { position, log_start, cleaned_offset: inner.cleaned_offset() })
+                let (cleaned_offset, compaction_basis) = (inner.cleaned_offset(), inner.unreached_basis());
+                NextFetch::At(Wanted { position, log_start, cleaned_offset, compaction_basis })
             }
         }
     }
@@ -319,10 +324,9 @@ impl Partition {
         if bugs::on("commits-before-it-truncates") {
             _ = self.take_watermarks(inner, response);
         }
-        let own = |epoch| {
-            let known = inner.log.epochs().end_offset_for(epoch, inner.log.end());
-            known.map(|(epoch, end)| EpochEnd { epoch, end })
-        };
+        let own = |epoch| inner.log.epochs().end_offset_for(epoch, inner.log.end()).map(EpochEnd::from);
+        let is_basis_lost =
+            response.diverging.zip(inner.unreached_basis()).is_some_and(|(leader, basis)| leader.falls_short_of(basis));
         let next = match follower::fetched(asked, response.error, response.diverging, own) {
             // The leader no longer has the epochs that would show the divergence.
             Next::Append if asked.offset == response.log_start && inner.has_missed_truncation() => {
@@ -336,6 +340,8 @@ impl Partition {
             cut @ Next::Truncate(_) => {
                 follower::begin_again(asked, inner.log.start(), response.log_start).unwrap_or(cut)
             }
+            // The logs diverge only after the end of this one.
+            Next::BackOff if is_basis_lost => Next::CopyAgain(response.log_start),
             next => next,
         };
         match next {
@@ -454,6 +460,7 @@ impl Partition {
         let from = inner.log.end();
         // Without records, the log may not have a directory yet.
         let noted = if records.is_empty() { Ok(()) } else { inner.log.note_source_cleaned(response.cleaned) };
+        let noted = noted.and_then(|()| save_source_basis(&mut inner.log, response.compaction_basis, records, from));
         let mut appended = noted.and_then(|()| inner.log.append_as_follower(records, now.wall));
         if let Err(storage::AppendError::UnexpectedOffset { base, expected }) = &appended
             && inner.log.start() == inner.log.end()
@@ -545,7 +552,8 @@ impl Partition {
         // This log, or one that it was copied from, may have compacted records away in favor of those that are lost.
         let starts_over = inner.log.config().compact && !inner.state.is_in_sync;
         // The saved high watermark can be behind the compacted records.
-        let cleaned = if starts_over { inner.log.clean_to() } else { Offset::ZERO };
+        let basis = inner.log.saved_basis().map_or(Offset::ZERO, |(_, end)| end);
+        let cleaned = if starts_over { inner.log.clean_to().max(basis) } else { Offset::ZERO };
         let committed = inner.role.high_watermark().max(cleaned.min(end));
         let mut lost = 0;
         let truncated = match next {
@@ -614,7 +622,8 @@ impl Partition {
                 tracing::warn!(
                     target: LOG_TARGET,
                     partition = ?self, %end,
-                    "the leader may have removed tombstones that this replica never fetched; copying the log again"
+                    "the leader may have removed tombstones that this replica never fetched, or lost records that \
+                     replaced compacted ones; copying the log again"
                 );
                 inner.log.restart_outdated(at, now.wall)
             }

@@ -248,6 +248,7 @@ impl Partition {
                 min_cleaned_offset: Offset::NONE,
                 purged_offset: Offset::NONE,
                 leader_cleaned_offset: Offset::NONE,
+                compaction_basis: None,
                 repair_count: 0,
                 is_outdated: false,
                 is_repairing: false,

@@ -58,6 +58,8 @@ pub struct ReadRequest {
     pub is_blank: bool,
     /// How far a follower has compacted its log; -1 if it does not say.
     pub cleaned_offset: Offset,
+    /// A follower's [compaction basis](replication::follower::compacted), until its log has reached that.
+    pub compaction_basis: Option<EpochEnd>,
     /// How long it waits for a stalled partition; `None` for as long as it takes.
     pub lock_timeout: Option<LockTimeout>,
     /// What happens at a hole.
@@ -102,6 +104,7 @@ impl Default for ReadRequest {
             last_fetched_epoch: LeaderEpoch::NONE,
             is_blank: false,
             cleaned_offset: Offset::NONE,
+            compaction_basis: None,
             lock_timeout: None,
             hole_policy: HolePolicy::default(),
             verifies: true,
@@ -127,6 +130,8 @@ pub struct ReadInfo {
     pub purged_offset: Offset,
     /// How far this replica has compacted its log, for followers below that offset; -1 otherwise.
     pub leader_cleaned_offset: Offset,
+    /// [`storage::Log::compaction_basis`], for followers and repairs that read below it.
+    pub compaction_basis: Option<EpochEnd>,
     /// How many repairs have changed the log, for readers below `purged_offset`.
     pub repair_count: i32,
     /// Whether `range` is in an [outdated log](storage::OutdatedLog). Only a repair gets those records.
@@ -634,6 +639,7 @@ impl OpenPartition {
         // The cached offset is too low until the cleaner has looked at the log, which would restart a copy.
         let cleaned = if request.offset < purged { Some(self.log.first_dirty()) } else { self.log.cleaned_offset() };
         let leader_cleaned = request.follower.and(cleaned);
+        let basis = if purged >= Offset::ZERO { self.log.compaction_basis(high_watermark) } else { None };
         ReadInfo {
             high_watermark,
             last_stable: self.log.last_stable_offset(high_watermark),
@@ -642,6 +648,7 @@ impl OpenPartition {
             min_cleaned_offset: cleaned_by_all,
             purged_offset: purged,
             leader_cleaned_offset: leader_cleaned.filter(|cleaned| *cleaned > request.offset).unwrap_or(Offset::NONE),
+            compaction_basis: basis.map(EpochEnd::from).filter(|basis| basis.end > request.offset),
             repair_count: if request.offset < purged { self.repair.installed } else { 0 },
             is_outdated: false,
             is_repairing: false,
@@ -696,12 +703,18 @@ impl OpenPartition {
         {
             return Err(ReadError::Diverging { epoch, end_offset: end, log_start: self.log.start() });
         }
+        let lost_basis = self.find_lost_basis(request);
         // An outdated follower would set its files aside, and they may have the last copy of the hole.
         if request.follower.is_some()
-            && request.offset < self.log.purged_offset()
+            && (request.offset < self.log.purged_offset() || lost_basis.is_some())
             && let Some(hole) = self.log.damage().into_iter().next()
         {
             return Err(storage::ReadError::Damaged(Box::new(hole)).into());
+        }
+        if let (Some(EpochEnd { epoch, end }), Some(follower)) = (lost_basis, request.follower)
+            && self.role.leader().is_some_and(|leader| leader.allow_restart(follower))
+        {
+            return Err(ReadError::Diverging { epoch, end_offset: end, log_start: self.log.start() });
         }
         let empty = self.empty_read(request);
         let (log_start, until) = (empty.log_start, empty.readable_end);
@@ -731,6 +744,13 @@ impl OpenPartition {
         let mut verification = self.log.scrub_for_read(&found)?;
         let is_unverified = verification.take_if(|scrub| !request.verifies && scrub.is_clean()).is_some();
         Ok((ReadInfo { range: Some(found.range), aborted, is_unverified, ..empty }, verification))
+    }
+
+    /// Where the epoch of a follower's compaction basis ends here, if this log lacks part of that basis.
+    fn find_lost_basis(&self, request: &ReadRequest) -> Option<EpochEnd> {
+        let basis = request.compaction_basis.filter(|_| !bugs::on("copy-survives-lost-basis"))?;
+        let own = EpochEnd::from(self.log.epochs().end_offset_for(basis.epoch, self.log.end())?);
+        own.falls_short_of(basis).then_some(own)
     }
 
     /// See [`ReadInfo::needs_another_fetch`]. The leader notes a follower's position when a request arrives. If the

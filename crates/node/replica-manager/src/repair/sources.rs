@@ -8,6 +8,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange},
 };
 use replication::{
+    follower::EpochEnd,
     mirror::for_repair,
     repair::{Compaction, Epochs, Response, Source},
 };
@@ -15,7 +16,11 @@ use server_common::{Destination, PendingResponse, Purpose};
 use storage::epochs::EpochCheck;
 
 use super::{Context, MirrorRead};
-use crate::{ReplicaManager, partition::Partition, remote_log::RepairRead};
+use crate::{
+    ReplicaManager,
+    partition::{Partition, save_source_basis},
+    remote_log::RepairRead,
+};
 
 /// The size of one response, unless its first batch is larger.
 const FETCH_BYTES: u32 = 1 << 20;
@@ -174,6 +179,9 @@ impl Request {
                                 Response::Unavailable
                             }))
                         }
+                        Asked::Records { offset, .. } if !save_basis(partition, data, offset) => {
+                            Polled::Ready(take(Response::Unavailable))
+                        }
                         Asked::LogStart { .. } | Asked::Records { .. } => Polled::Ready(take(interpret(data))),
                     },
                     None => Polled::Failed(*id, format!("it returned {}", response.error_code)),
@@ -205,6 +213,13 @@ impl Request {
             }
         }
     }
+}
+
+/// Returns whether the records may be used. Their source may be compacted beyond the end of this replica's log.
+fn save_basis(partition: &Partition, data: &PartitionData<'_>, asked: Offset) -> bool {
+    let records = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
+    let basis = EpochEnd::from_wire(&data.compaction_basis);
+    partition.with_log(|log| save_source_basis(log, basis, records, asked)).is_ok()
 }
 
 fn interpret<'a>(data: &'a PartitionData<'_>) -> Response<'a> {

@@ -10,6 +10,7 @@ fn wanted(partition: i32, offset: i64) -> FetchPartition {
         last_fetched_epoch: LeaderEpoch::NONE,
         log_start: Offset::NONE,
         cleaned_offset: Offset::NONE,
+        compaction_basis: None,
     }
 }
 

@@ -7,6 +7,10 @@
 //!   this.
 //! - All its records come from the same log, which has lost no tombstone since. No replica purges while another one is
 //!   out of sync, so only a repair could have removed one.
+//!
+//! A follower is also outdated if its leader lacks the records for which the follower's log was compacted, its
+//! *compaction basis*. Each source reports its basis, and a follower saves it before it accepts records with gaps.
+//! Until its log reaches the basis, it sends that with each fetch, and the leader compares it like the end of a log.
 
 use protocol::{
     bugs,

@@ -18,7 +18,7 @@ use protocol::{
     types::{Offset, Uuid},
 };
 
-use super::Position;
+use super::{EpochEnd, Position};
 use crate::fetch_session::next_epoch;
 
 /// A partition by the id of its topic.
@@ -33,6 +33,8 @@ pub struct Wanted {
     pub log_start: Offset,
     /// How far the follower has compacted it; -1 if the topic is not compacted.
     pub cleaned_offset: Offset,
+    /// Its [compaction basis](super::compacted), until its log has reached that.
+    pub compaction_basis: Option<EpochEnd>,
 }
 
 /// The parts of a request that depend on the session.
@@ -164,7 +166,7 @@ mod tests {
 
     fn at(offset: i64) -> Wanted {
         let position = Position { epoch: LeaderEpoch(1), offset: Offset(offset), last_epoch: LeaderEpoch(0) };
-        Wanted { position, log_start: Offset(0), cleaned_offset: Offset::NONE }
+        Wanted { position, log_start: Offset(0), cleaned_offset: Offset::NONE, compaction_basis: None }
     }
 
     fn with(partitions: i32) -> FetchSession {
@@ -261,6 +263,7 @@ mod tests {
             last_fetched_epoch: wanted.position.last_epoch,
             log_start: wanted.log_start,
             cleaned_offset: wanted.cleaned_offset,
+            compaction_basis: wanted.compaction_basis,
         };
         let told = SentPartitionState {
             error: ErrorCode::NONE,

@@ -94,6 +94,9 @@ pub struct FetchPartition {
     /// Milena's own: the offset below which the follower has compacted its log; -1 if it does not say.
     #[field(versions = "12+", tag = 20000, default = Offset(-1), ignorable)]
     pub cleaned_offset: Offset,
+    /// Milena's own: the end of the records for which the follower's log is compacted, while it lacks some of them.
+    #[field(versions = "12+", tag = 20001, ignorable)]
+    pub compaction_basis: EpochEndOffset,
 }
 
 /// The partitions of one topic to read.
@@ -237,6 +240,9 @@ pub struct PartitionData<'a> {
     /// Milena's own, for repairs: whether the records are from an outdated log that the responder has set aside.
     #[field(versions = "12+", tag = 20006, ignorable)]
     pub is_outdated: bool,
+    /// Milena's own, for followers and repairs: the end of the records for which these may have been compacted.
+    #[field(versions = "12+", tag = 20007, ignorable)]
+    pub compaction_basis: EpochEndOffset,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others.
     #[field(nullable, default = Some(Default::default()), ignorable)]
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,

@@ -23,7 +23,7 @@ use replica_manager::{
 };
 use replication::{
     fetch_session::{FetchPartition, SentPartitionState, Session, Slot, TopicKey},
-    follower::is_blank,
+    follower::{EpochEnd, is_blank},
 };
 use server_common::{
     BrokenPromise, DelayedOperation, LockTimeout, Permissions, STALLED_RETRY_MS, WithFileRanges, metrics::Metrics,
@@ -128,6 +128,7 @@ struct PartitionResult {
     min_cleaned_offset: Offset,
     purged_offset: Offset,
     leader_cleaned_offset: Offset,
+    compaction_basis: Option<EpochEnd>,
     repair_count: i32,
     is_outdated: bool,
     /// For a repair: where the records that this replica lacks end.
@@ -162,6 +163,7 @@ impl PartitionResult {
             min_cleaned_offset: Offset::NONE,
             purged_offset: Offset::NONE,
             leader_cleaned_offset: Offset::NONE,
+            compaction_basis: None,
             repair_count: 0,
             is_outdated: false,
             hole_end: Offset::NONE,
@@ -303,6 +305,7 @@ impl FetchOperation {
                         is_blank: self.version >= 12
                             && is_blank(requested.log_start..requested.offset, requested.last_fetched_epoch),
                         cleaned_offset: requested.cleaned_offset,
+                        compaction_basis: requested.compaction_basis,
                         lock_timeout: self.lock_timeout(),
                         hole_policy: self.hole_policy,
                         verifies: self.follower.is_some()
@@ -436,6 +439,7 @@ impl FetchOperation {
                 min_cleaned_offset: read.min_cleaned_offset,
                 purged_offset: read.purged_offset,
                 leader_cleaned_offset: read.leader_cleaned_offset,
+                compaction_basis: read.compaction_basis,
                 repair_count: read.repair_count,
                 is_outdated: read.is_outdated,
                 hole_end: Offset::NONE,
@@ -554,6 +558,7 @@ impl FetchOperation {
                 cleaned_offset: result.min_cleaned_offset,
                 purged_offset: result.purged_offset,
                 leader_cleaned_offset: result.leader_cleaned_offset,
+                compaction_basis: result.compaction_basis.map(Into::into).unwrap_or_default(),
                 repair_count: result.repair_count,
                 is_outdated: result.is_outdated,
                 hole_end: result.hole_end,

@@ -9,7 +9,7 @@ use protocol::{
 };
 use storage::disk::Disk;
 
-use super::{all_of, pairs, replicated, replicated_with, set_broker_config, values_of_a, write};
+use super::{all_of, pairs, replicated, replicated_with, segment, set_broker_config, values_of_a, write};
 use crate::{
     batches::parse,
     cluster::Cluster,
@@ -29,10 +29,6 @@ fn repair_all(cluster: &mut Cluster) {
     (0..3).for_each(|at| _ = keys(cluster, at));
     cluster.pass(15_000);
     (0..3).for_each(|at| assert_eq!(state(cluster, at), None, "{at}"));
-}
-
-fn segment(offset: i64) -> std::path::PathBuf {
-    format!("/data/t-0/{offset:020}.log").into()
 }
 
 /// Discards whatever is lost, as `milena topic discard-lost` does.
