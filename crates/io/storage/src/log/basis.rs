@@ -19,11 +19,14 @@ use crate::{
 pub(crate) type Basis = (LeaderEpoch, Offset);
 
 impl Log {
-    /// The basis for a copy of this log. It changes only once per segment, because each change costs the copy a sync.
+    /// The basis for a copy of this log. It changes about once per segment, because each change costs the copy a sync.
     #[must_use]
     pub fn compaction_basis(&self, high_watermark: Offset) -> Option<Basis> {
-        let end = self.segments.last().filter(|_| self.config.compact)?.base.min(high_watermark);
-        self.epochs.epoch_of(end.plus(-1)).map(|epoch| (epoch, end)).max(self.saved_basis())
+        let active = self.segments.last().filter(|_| self.config.compact)?;
+        let at = |end: Offset| self.epochs.epoch_of(end.plus(-1)).map(|epoch| (epoch, end));
+        // As a leader, this log would reject a basis that it has passed in another epoch.
+        let saved = self.saved_basis().filter(|saved| saved.1 > self.end || at(saved.1) == Some(*saved));
+        at(active.base.max(self.clean_to()).min(high_watermark)).max(saved)
     }
 
     /// The basis that was [saved](Self::save_basis), unless this log has continued with other records.

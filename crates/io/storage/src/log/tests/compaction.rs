@@ -2,6 +2,7 @@
 //!
 //! The model requires that the last committed record of each key exists, and that every record is as it was written.
 
+mod basis;
 mod interrupted;
 mod random;
 mod rules;
