@@ -61,10 +61,11 @@ fn the_table_has_the_verdicts_of_kafka() {
     let line = |(index, case): (usize, &Case)| {
         format!("{}\t{}\n", case.token, configs(case, &folder.path().join(index.to_string())).join("\t"))
     };
-    let (file, judge) = (folder.path().join("cases"), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/Judge.java"));
+    let file = folder.path().join("cases");
+    let validator = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tokens/ValidateTokens.java");
     fs::write(&file, cases.iter().enumerate().map(line).collect::<String>()).unwrap();
     let kafka = Kafka::fetch().unwrap();
-    let output = Command::new("java").args(["-cp", kafka.class_path(), judge]).arg(file).output().unwrap();
+    let output = Command::new("java").args(["-cp", kafka.class_path(), validator]).arg(file).output().unwrap();
     let verdicts = String::from_utf8(output.stdout).unwrap();
     assert_eq!(verdicts.lines().count(), cases.len(), "{verdicts}{}", String::from_utf8_lossy(&output.stderr));
     let mut wrong = Vec::new();

@@ -394,8 +394,8 @@ fn the_table_has_the_verdicts_of_java() {
     let (table, file) = (table(), tempfile::NamedTempFile::new().unwrap());
     let lines = table.iter().map(|(_, chain, _)| [list(&chain.trusted), list(&chain.sent)].join(" "));
     std::fs::write(&file, lines.collect::<Vec<_>>().join("\n")).unwrap();
-    let judge = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chains/Judge.java");
-    let output = Command::new("java").arg(judge).arg(file.path()).output().unwrap();
+    let validator = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chains/ValidateChains.java");
+    let output = Command::new("java").arg(validator).arg(file.path()).output().unwrap();
     let verdicts = String::from_utf8(output.stdout).unwrap();
     assert_eq!(verdicts.lines().count(), table.len(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut wrong = Vec::new();

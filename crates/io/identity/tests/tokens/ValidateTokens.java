@@ -14,8 +14,8 @@ import org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator;
  * <p>Each line of the file has a token and the broker's configs, separated by tabs. For each, it prints "admitted" and
  * the user, or the reason.
  */
-public final class Judge {
-    private Judge() {}
+public final class ValidateTokens {
+    private ValidateTokens() {}
 
     public static void main(String[] args) throws Exception {
         for (String line : Files.readAllLines(Path.of(args[0]))) {

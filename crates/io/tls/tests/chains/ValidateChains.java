@@ -16,8 +16,8 @@ import javax.net.ssl.X509TrustManager;
  * <p>Each line of the file has the trusted certificates, a blank, and those that are sent, in Base64 with commas. For
  * each, it prints the verdict on a client, a tab, and the verdict on a server: "admitted", or the reason.
  */
-public final class Judge {
-    private Judge() {}
+public final class ValidateChains {
+    private ValidateChains() {}
 
     public static void main(String[] args) throws Exception {
         try (BufferedReader lines = Files.newBufferedReader(Path.of(args[0]))) {
