@@ -257,6 +257,9 @@ async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> 
     if command.avro_json && !encoders.iter_mut().fold(false, |any, encoder| any | encoder.take_avro_json()) {
         return Err(Usage("--avro-json requires an Avro schema".to_owned()).into());
     }
+    if command.input == InputArg::Csv && !command.csv.has_value_column() {
+        encoders.iter_mut().filter(|encoder| encoder.part() == Part::Value).for_each(Encoder::take_csv);
+    }
     Ok(encoders)
 }
 

@@ -106,6 +106,49 @@ fn a_number_is_a_time_only_if_it_is_a_unix_timestamp_in_the_unit_of_the_field() 
 }
 
 #[test]
+fn a_number_is_no_time_in_a_union_either() {
+    let node = Node::start();
+    let logical = |kind, name| json!({ "type": kind, "logicalType": name });
+    let (date, millis) = (logical("int", "date"), logical("long", "timestamp-millis"));
+    let record = |kind: Value| json!({ "type": "record", "name": "R", "fields": [{ "name": "a", "type": kind }] });
+    let cases = [
+        (record(json!([date, "boolean"])), "20270131", None),
+        (record(json!(["null", logical("int", "time-millis"), "boolean"])), "1430", None),
+        (record(json!([date, millis])), "20270131", None),
+        (json!({ "type": "map", "values": [millis, "boolean"] }), "1800000000", None),
+        (json!([record(date.clone()), "string"]), "20270131", None),
+        (record(json!([date, "boolean"])), "TRUE", Some("true")),
+        (record(json!([date, "boolean"])), "2027-01-31", Some(r#""2027-01-31""#)),
+        (record(json!([date, "long"])), "20270131", Some("20270131")),
+        (record(json!([millis, "boolean"])), "1800000000000", Some(r#""2027-01-15T08:00:00Z""#)),
+    ];
+    for (index, (schema, cell, expected)) in cases.into_iter().enumerate() {
+        let (topic, rows) = (format!("t{index}"), format!("a\n{cell}\n"));
+        add_schema(&node, &topic, "avro", &schema.to_string());
+        if let Some(expected) = expected {
+            assert_eq!(import(&node, &topic, &rows), format!("{{\"a\":{expected}}}\n"), "{schema}");
+        } else {
+            let (code, _, error) = outcome(&node, &format!("produce {topic} --input csv --schema latest"), &rows);
+            assert!(code == 1 && error.contains("line 2") && error.contains(cell), "{schema}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_date_may_be_a_number_in_a_default_and_in_a_json_cell() {
+    let node = Node::start();
+    let schema = json!({ "type": "record", "name": "R", "fields": [
+        { "name": "id", "type": "int" },
+        { "name": "day", "type": { "type": "int", "logicalType": "date" }, "default": 1 },
+    ]});
+    add_schema(&node, "days", "avro", &schema.to_string());
+    let json_cell = r#""{""id"":1,""day"":2}""#;
+    node.ok_with(&words("produce days --input csv --value-column v --schema latest"), &format!("v\n{json_cell}\n"));
+    let expected = [r#"{"id":1,"day":"1970-01-03"}"#, r#"{"id":2,"day":"1970-01-02"}"#];
+    assert_eq!(import(&node, "days", "id\n2\n").lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn a_column_without_a_single_declared_type_is_converted_if_its_text_is_rejected() {
     let node = Node::start();
     let union = json!({ "type": "record", "name": "R", "fields": [{ "name": "aB", "type": ["int", "boolean"] }] });

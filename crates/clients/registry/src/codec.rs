@@ -323,6 +323,13 @@ impl Encoder {
         is_avro
     }
 
+    /// Tells it that its plain JSON is made from CSV cells.
+    pub fn take_csv(&mut self) {
+        if self.dialect == Dialect::Plain {
+            self.dialect = Dialect::Csv;
+        }
+    }
+
     #[must_use]
     pub fn part(&self) -> Part {
         self.part
@@ -331,7 +338,7 @@ impl Encoder {
     /// The fields and types of the plain JSON that it accepts; `None` if it reads Avro's JSON encoding instead.
     #[must_use]
     pub fn shape(&self) -> Option<schema::Shape> {
-        self.schema.shape(&self.message).filter(|_| self.dialect == Dialect::Plain)
+        self.schema.shape(&self.message).filter(|_| self.dialect != Dialect::Avro)
     }
 
     /// Replaces its part of a record, unless that is null.

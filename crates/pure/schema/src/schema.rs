@@ -64,6 +64,9 @@ impl fmt::Display for Format {
 pub enum Dialect {
     /// What [`PlainJson`] writes.
     Plain,
+    /// Plain JSON that was made from CSV cells. There, 20270131 or 1430 is rarely a count of days or milliseconds, so a
+    /// date or time takes no number, and a timestamp only a Unix timestamp with the usual digits for its unit.
+    Csv,
     /// *JSON Encoding* in Avro's specification: bytes and decimals in ISO-8859-1, and unions with wrappers.
     Avro,
 }
@@ -322,7 +325,7 @@ impl Schema {
         self.encode_from(Dialect::Plain, message, json, out)
     }
 
-    /// The same for either dialect.
+    /// The same for any dialect.
     ///
     /// # Errors
     /// As [`Self::encode`].

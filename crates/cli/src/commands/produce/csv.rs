@@ -29,6 +29,10 @@ impl Csv {
         self.key_column.is_some() || self.value_column.is_some() || self.delimiter.is_some()
     }
 
+    pub(super) fn has_value_column(&self) -> bool {
+        self.value_column.is_some()
+    }
+
     pub(super) fn options(&self, tombstones: bool, encoder: Option<Encoder>) -> CsvOptions {
         let (key_column, value_column) = (self.key_column.clone(), self.value_column.clone());
         CsvOptions { delimiter: self.delimiter, key_column, value_column, tombstones, encoder }

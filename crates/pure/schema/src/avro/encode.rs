@@ -201,7 +201,7 @@ impl<'a> Encoder<'a, '_> {
             Kind::Record(record) => record.fields.contains_key(name),
             _ => true,
         };
-        let is_plain = self.dialect == Dialect::Plain;
+        let is_plain = self.dialect != Dialect::Avro;
         match (wrapped, bare) {
             (Some((name, _)), Some(bare)) if is_plain && !union.wraps && may_have(name, bare) => {
                 self.branch(ty, union, bare, place).map_err(|unfit| Unfit { may_be_avro_json: true, ..unfit })
@@ -274,7 +274,9 @@ impl<'a> Encoder<'a, '_> {
     }
 
     fn scalar(&mut self, ty: Ty<'_>, node: &Node, place: Place) -> Option<()> {
+        let is_cell = self.dialect == Dialect::Csv && !place.is_default;
         let integer = || match &node.value {
+            Json::Number(text) if is_cell && ty.logical.is_some_and(|logical| !logical.is_unix_timestamp(text)) => None,
             Json::Number(text) => text.parse().ok().or_else(|| whole(text, 0)),
             _ => ty.logical?.read_time(node.text()?),
         };
@@ -341,12 +343,12 @@ fn bytes_of(ty: Ty<'_>, node: &Node, dialect: Dialect, place: Place) -> Option<V
     match (&node.value, dialect) {
         // Registries hold defaults such as 0 for a decimal, which the specification does not allow.
         (Json::Text(text), _) if place.is_default => latin(text).or_else(|| ty.logical?.read_bytes(text)),
-        (Json::Number(text), _) if place.is_default || dialect == Dialect::Plain => decimal?.read_bytes(text),
+        (Json::Number(text), _) if place.is_default || dialect != Dialect::Avro => decimal?.read_bytes(text),
         (Json::Text(text), Dialect::Avro) => {
             latin(text).filter(|bytes| decimal.is_none_or(|decimal| decimal.decimal_in(bytes).is_some()))
         }
         // Never a number in quotes: "2" is 0.50 in Avro's own JSON.
-        (Json::Text(text), Dialect::Plain) => match ty.logical {
+        (Json::Text(text), Dialect::Plain | Dialect::Csv) => match ty.logical {
             Some(_) if decimal.is_some() => parse_bytes(text.strip_prefix(STORED_PREFIX)?).filter(has_size),
             Some(logical) => logical.read_bytes(text),
             None => parse_bytes(text).filter(has_size),

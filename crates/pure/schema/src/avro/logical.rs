@@ -116,6 +116,12 @@ impl Logical {
         i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
     }
 
+    /// Whether a number has the digits of a timestamp in this unit between 2001 and 2286.
+    pub(super) fn is_unix_timestamp(self, number: &str) -> bool {
+        matches!(self, Self::Timestamp { unit, .. } if number.len() == 19 - unit.ilog10() as usize)
+            && number.bytes().all(|byte| byte.is_ascii_digit())
+    }
+
     /// `text` is room that the result may use.
     pub(super) fn show_bytes<'a>(self, bytes: &'a [u8], text: &'a mut String) -> Scalar<'a> {
         text.clear();

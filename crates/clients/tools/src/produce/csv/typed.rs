@@ -32,13 +32,8 @@ struct Field {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// Numbers and booleans.
+    /// Numbers, booleans and times. The encoder decides which numbers are times: see [`schema::Dialect::Csv`].
     Literal,
-    /// A date, time or timestamp. A number such as 20270131 or 1430 is rarely the count of days or milliseconds that
-    /// the encoder takes it for, so only a Unix timestamp with the usual digits for the field's unit is converted.
-    Temporal {
-        unix_digits: Option<usize>,
-    },
     Text,
     /// The shape has no single type for the column. The encoder decides between `Text` and `Literal` for each cell
     /// that could be either.
@@ -158,15 +153,10 @@ impl Field {
 impl Kind {
     fn of(shape: &Shape) -> Self {
         match shape {
-            Shape::Annotated(inner, annotation) if matches!(**inner, Shape::Timestamp { .. }) => {
-                let units = [("-millis", 13), ("-micros", 16), ("-nanos", 19)];
-                let unit = units.iter().find(|(unit, _)| annotation.names.iter().any(|name| name.ends_with(unit)));
-                Self::Temporal { unix_digits: unit.map(|(_, digits)| *digits) }
-            }
             Shape::Annotated(inner, _) => Self::of(inner),
             Shape::Bool | Shape::Int | Shape::Long | Shape::UnsignedLong => Self::Literal,
             Shape::Float | Shape::Double | Shape::Decimal { .. } => Self::Literal,
-            Shape::Date | Shape::Time | Shape::Timestamp { .. } => Self::Temporal { unix_digits: None },
+            Shape::Date | Shape::Time | Shape::Timestamp { .. } => Self::Literal,
             Shape::Any => Self::Undecided,
             _ => Self::Text,
         }
@@ -175,7 +165,7 @@ impl Kind {
     /// Spaces around a cell matter only in text.
     fn trim(self, cell: &str) -> &str {
         match self {
-            Self::Literal | Self::Temporal { .. } => cell.trim_ascii(),
+            Self::Literal => cell.trim_ascii(),
             Self::Text | Self::Undecided => cell,
         }
     }
@@ -190,10 +180,7 @@ impl Kind {
         match self {
             Self::Literal if is_number() => Some(cell),
             Self::Literal => ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word)),
-            Self::Temporal { unix_digits } if unix_digits == Some(cell.len()) => {
-                (cell.bytes().all(|byte| byte.is_ascii_digit()) && is_number()).then_some(cell)
-            }
-            Self::Temporal { .. } | Self::Text | Self::Undecided => None,
+            Self::Text | Self::Undecided => None,
         }
     }
 }
