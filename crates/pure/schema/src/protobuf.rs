@@ -28,6 +28,7 @@ mod compare;
 mod decode;
 mod descriptor;
 mod encode;
+mod features;
 mod footprint;
 mod known;
 mod link;
@@ -85,12 +86,14 @@ impl Schema {
 
     fn new(mut linked: Linked, text: String) -> Self {
         let normalized = print::file(&linked, Style::Normalized);
+        features::apply_message_encoding(&mut linked.file);
+        let types = Types::new(&linked.file, &linked.imports, &linked.explicit_entries);
         linked.prepare_for_clients();
         Self {
             text,
             normalized,
             descriptor: linked.file.encode_to_vec(),
-            types: Types::new(&linked.file, &linked.imports, &linked.explicit_entries),
+            types,
             imports: linked.imports,
             conflict: linked.conflict,
         }

@@ -11,7 +11,7 @@ use prost_reflect::{DescriptorPool, Value};
 
 use super::{
     Schema, builtin,
-    descriptor::{Enum, Field, File, Message, Options, Type, camel_case, join},
+    descriptor::{Enum, Field, File, Type, camel_case, join},
     footprint,
     names::{self, candidates},
     options,
@@ -155,9 +155,6 @@ impl Linked {
 
     /// Removes what only the text has, because clients could not load it: unresolved options and imports.
     pub(super) fn prepare_for_clients(&mut self) {
-        if !self.file.is_proto3() {
-            apply_message_encoding(&mut self.file);
-        }
         self.file.each_options_mut(|_, _, bytes| options::remove_unresolved(bytes));
         self.file.retain_imports(|name| self.imports.visible.contains_key(name));
     }
@@ -248,32 +245,6 @@ fn without_conflicts(mut file: File) -> File {
         in_scope(&mut message.enums, &mut message.extensions, &mut message.fields);
     });
     file
-}
-
-/// Turns delimited message fields into groups. No other feature of editions decides whether a record can be decoded.
-fn apply_message_encoding(file: &mut File) {
-    let is_delimited = |options: &Options| {
-        let encodings = options::unresolved(options).filter_map(|(name, value)| match name {
-            "features.message_encoding" => Some(value),
-            "features" => value.split_once("message_encoding: ").map(|(_, rest)| rest),
-            _ => None,
-        });
-        encodings.last().map(|encoding| encoding.starts_with("DELIMITED"))
-    };
-    let by_default = is_delimited(&file.options).unwrap_or(false);
-    file.each_message_mut(|name, message| {
-        if message.is_entry() {
-            return;
-        }
-        let entry_name = |entry: &Message| entry.is_entry().then(|| format!(".{name}.{}", entry.name));
-        let entries: Set<_> = message.messages.iter().filter_map(entry_name).collect();
-        for field in &mut message.fields {
-            let is_message = field.kind() == Type::Message && !entries.contains(&field.type_name);
-            if is_message && is_delimited(&field.options).unwrap_or(by_default) {
-                field.set_kind(Type::Group);
-            }
-        }
-    });
 }
 
 /// The full names of the entries on which the index of another message depends.

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use super::{
     Schema,
     descriptor::{self, File, Label, Type, camel_case, flag, join},
+    features::Features,
     known::{self, Known},
     link::Imports,
     wire::Wire,
@@ -68,6 +69,9 @@ pub(super) struct Field {
     pub(super) oneof: Option<usize>,
     /// Whether being absent differs from having the default.
     pub(super) has_presence: bool,
+    /// Whether the encoder demands it. The decoder goes by the label, because earlier releases wrote records without a
+    /// field that only a feature requires.
+    is_required: bool,
     pub(super) is_packed: bool,
     /// The precision and scale that the options of a decimal declare.
     pub(super) digits: Option<(u32, u32)>,
@@ -171,10 +175,10 @@ impl Types {
         let inside = |scope: &str, list: &[descriptor::Message]| -> Vec<usize> {
             list.iter().filter_map(|one| declared.get_index_of(&join(scope, &one.name))).collect()
         };
-        let mut messages = Map::default();
+        let (mut messages, features) = (Map::default(), Features::of(file));
         for (full, one) in &declared {
             let fields = one.fields.iter().map(|field| {
-                Field::new(field, targets.get(field.type_name.trim_start_matches('.')).copied(), file.is_proto3())
+                Field::new(field, targets.get(field.type_name.trim_start_matches('.')).copied(), &features)
             });
             let mut message = Message::new(name(full), one, fields.collect(), inside(full, &one.messages));
             message.is_explicit_entry = explicit_entries.contains(full);
@@ -221,7 +225,7 @@ impl Message {
             oneofs,
             by_number: fields.iter().map(|field| field.number).zip(0..).collect(),
             by_name: by_name.collect(),
-            required: (0..fields.len()).filter(|index| fields[*index].label == Label::Required).collect(),
+            required: (0..fields.len()).filter(|index| fields[*index].is_required).collect(),
             is_entry: declared.is_entry(),
             is_explicit_entry: false,
             fields,
@@ -230,9 +234,11 @@ impl Message {
 }
 
 impl Field {
-    fn new(declared: &descriptor::Field, target: Option<(Option<usize>, usize)>, is_proto3: bool) -> Self {
+    fn new(declared: &descriptor::Field, target: Option<(Option<usize>, usize)>, features: &Features<'_>) -> Self {
         let (kind, label, wire) = (declared.kind(), declared.label(), Wire::of(declared.kind()));
         let is_repeated = label == Label::Repeated;
+        let is_plain = label == Label::Optional && declared.oneof_index.is_none();
+        let is_implicit = is_plain && !matches!(kind, Type::Message | Type::Group) && features.is_implicit(declared);
         Self {
             name: declared.name.clone(),
             key: JsonKey::new(&declared.name),
@@ -242,10 +248,11 @@ impl Field {
             wire,
             target,
             oneof: declared.oneof(),
-            has_presence: !is_repeated && (!is_proto3 || kind == Type::Message || declared.oneof_index.is_some()),
+            has_presence: !is_repeated && !is_implicit,
+            is_required: label == Label::Required || is_plain && features.is_required(declared),
             is_packed: is_repeated
                 && wire.is_number()
-                && flag(&declared.options, descriptor::PACKED).unwrap_or(is_proto3),
+                && flag(&declared.options, descriptor::PACKED).unwrap_or_else(|| features.is_packed(declared)),
             digits: known::declared_digits(&declared.options),
         }
     }

@@ -173,3 +173,16 @@ fn a_file_with_an_edition_is_read_as_proto2() {
         assert_eq!(decoded(&schema, b"\x0b\x0c"), r#"{"a":{"a":null}}"#);
     }
 }
+
+#[test]
+fn a_descriptor_keeps_its_implicit_presence_when_it_is_stored() {
+    let mut file = descriptor("message M { optional int32 a = 1; optional int32 b = 2; }");
+    file.syntax = "editions".to_owned();
+    // features { field_presence: IMPLICIT }, and then EXPLICIT
+    file.options = Some(b"\x92\x03\x02\x08\x02".to_vec());
+    file.messages[0].fields[1].options = Some(b"\xaa\x01\x02\x08\x01".to_vec());
+    let schema = parse(&base64(&file));
+    for schema in [parse(&stored(&schema)), schema] {
+        assert_eq!(decoded(&schema, b""), r#"{"a":0,"b":null}"#);
+    }
+}

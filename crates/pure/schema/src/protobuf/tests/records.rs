@@ -235,3 +235,34 @@ proptest! {
         _ = decode(&ALL, &bytes);
     }
 }
+
+#[test]
+fn features_decide_which_fields_have_presence() {
+    let fields = "optional int32 a = 1; optional string b = 2 [features.field_presence = EXPLICIT];
+        optional M c = 3; optional M d = 4 [features.message_encoding = DELIMITED]; oneof o { bool e = 5; }
+        optional bool f = 6 [features = {utf8_validation: NONE, field_presence: IMPLICIT}];";
+    let [implicit, explicit] = ["option features.field_presence = IMPLICIT;", ""]
+        .map(|file| parse(&format!("{file} message M {{ {fields} }}")));
+    assert_eq!(decode(&implicit, b"").unwrap(), r#"{"a":0,"b":null,"c":null,"d":null,"f":false}"#);
+    assert_eq!(decode(&explicit, b"").unwrap(), r#"{"a":null,"b":null,"c":null,"d":null,"f":false}"#);
+    let zeros = r#"{"a":0,"b":"","e":false,"f":false}"#;
+    assert_eq!(encode(&implicit, zeros).unwrap(), b"\x12\x00\x28\x00");
+    assert_eq!(encode(&explicit, zeros).unwrap(), b"\x08\x00\x12\x00\x28\x00");
+}
+
+#[test]
+fn a_field_that_a_feature_requires_is_always_written_but_may_be_missing() {
+    let schema = parse("message M { optional int32 a = 1 [features.field_presence = LEGACY_REQUIRED]; }");
+    assert!(encode(&schema, "{}").unwrap_err().contains("required"));
+    assert_eq!(encode(&schema, r#"{"a":0}"#).unwrap(), b"\x08\x00");
+    assert_eq!(decode(&schema, b"").unwrap(), r#"{"a":null}"#);
+}
+
+#[test]
+fn features_decide_which_fields_are_packed() {
+    let schema = parse(
+        "option features.repeated_field_encoding = PACKED;
+         message M { repeated int32 a = 1; repeated int32 b = 2 [features.repeated_field_encoding = EXPANDED]; }",
+    );
+    assert_eq!(encode(&schema, r#"{"a":[1,2],"b":[1,2]}"#).unwrap(), b"\x0a\x02\x01\x02\x10\x01\x10\x02");
+}
