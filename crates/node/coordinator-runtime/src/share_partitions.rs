@@ -10,6 +10,7 @@
 //! - [`persister`]: sends requests to share coordinators, on this node or another, and repeats them until there is a
 //!   response.
 //! - [`dead_letters`]: writes the records that a group gives up to its dead-letter topic.
+//! - [`pending_dead_letters`]: finds those that an earlier leader has left unwritten.
 //! - [`config`]: the configs of a share group.
 //! - [`tasks`]: the worker for all of this, and the effects of group coordinators.
 //!
@@ -41,6 +42,7 @@ mod alarms;
 pub(crate) mod config;
 pub(crate) mod dead_letters;
 pub(crate) mod dropped;
+mod pending_dead_letters;
 pub(crate) mod persister;
 pub(crate) mod share_partition;
 pub(crate) mod tasks;
@@ -49,6 +51,7 @@ use alarms::Alarms;
 use config::ShareGroupConfig;
 use dead_letters::DeadLetters;
 use dropped::DroppedRecords;
+use pending_dead_letters::Checks;
 use persister::{Recipient, StateRequest};
 use share_partition::LeaderSharePartition;
 use tasks::Task;
@@ -71,6 +74,7 @@ pub struct SharePartitionManager {
     errands: Mutex<Vec<StateRequest>>,
     tasks: Mutex<Vec<Task>>,
     swept: Mutex<Monotonic>,
+    checks: Mutex<Checks>,
     /// Records that were given up without a dead letter.
     pub dropped: DroppedRecords,
     pub dead_letters: DeadLetters,
@@ -104,6 +108,7 @@ impl SharePartitionManager {
             errands: Mutex::default(),
             tasks: Mutex::default(),
             swept: Mutex::default(),
+            checks: Mutex::default(),
             dropped: DroppedRecords::default(),
             dead_letters: DeadLetters::default(),
             notify,
@@ -222,7 +227,11 @@ impl SharePartitionManager {
             table.remove(&led.key);
         }
         drop(table);
+        let may_have_dead_letters = led.is_busy();
         led.close(error);
+        if may_have_dead_letters {
+            self.schedule_checks([(led.key.topic, led.key.partition)]);
+        }
     }
 
     /// Closes the share partitions of a group that begins, or comes back. Its state may have been deleted or set in the

@@ -70,12 +70,17 @@ impl<'a> DeadLetterQueue<'a> {
     }
 }
 
+/// The groups that have a dead-letter topic.
+pub fn queues(image: &Image) -> impl Iterator<Item = (&str, DeadLetterQueue<'_>)> {
+    let groups = image.configs.of_kind(ResourceType::Group);
+    groups.filter_map(|(group, _)| Some((group.name.as_str(), DeadLetterQueue::of(image, &group.name)?)))
+}
+
 /// The groups whose dead-letter topics are misconfigured.
 pub fn faults<'a>(image: &'a Image, layers: BrokerLayers<'a>) -> impl Iterator<Item = DeadLetterFault> + 'a {
-    image.configs.of_kind(ResourceType::Group).filter_map(move |(group, _)| {
-        let queue = DeadLetterQueue::of(image, &group.name)?;
+    queues(image).filter_map(move |(group, queue)| {
         let kind = queue.check(image, layers).err()?;
-        Some(DeadLetterFault { group: group.name.clone(), topic: queue.topic.to_owned(), kind })
+        Some(DeadLetterFault { group: group.to_owned(), topic: queue.topic.to_owned(), kind })
     })
 }
 

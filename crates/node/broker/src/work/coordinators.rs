@@ -15,6 +15,7 @@ impl Node {
         self.coordinators.groups.runtime.begin();
         self.coordinators.transactions.runtime.begin();
         self.coordinators.share_state.begin();
+        self.coordinators.share_partitions.begin();
     }
 
     /// Passes a change of the metadata on to the coordinators. This node's partitions have applied it already.
@@ -22,6 +23,7 @@ impl Node {
         self.coordinators.groups.apply(delta, now);
         self.coordinators.transactions.apply(delta);
         self.coordinators.share_state.apply(delta);
+        self.coordinators.share_partitions.apply(delta);
         self.share_topics_deleted(delta, now);
         // A change of the ISR or of configs may have committed more records.
         self.coordinators.groups.runtime.refresh_high_watermarks();

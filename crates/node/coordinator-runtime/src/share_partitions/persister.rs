@@ -46,6 +46,8 @@ pub(super) enum Recipient {
     Opening(Arc<LeaderSharePartition>),
     /// To this share partition, which has stored a change.
     Writing(Arc<LeaderSharePartition>),
+    /// To the check for pending dead letters.
+    Checking(SharePartitionKey),
 }
 
 enum RequestState {
@@ -115,6 +117,7 @@ impl SharePartitionManager {
     fn handle_response(&self, to: Recipient, response: Response, now: Now) {
         let (led, result) = match to {
             Recipient::Promise(promise) => return promise.complete(response),
+            Recipient::Checking(key) => return self.finish_check(&key, &response, now),
             Recipient::Opening(led) => {
                 let result = led.opened(&response, &self.settings(&led.key.group), now);
                 (led, result)

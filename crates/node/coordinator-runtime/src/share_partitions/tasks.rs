@@ -33,6 +33,7 @@ impl SharePartitionManager {
             self.cut_share_state(partition, before);
         }
         let next_lock = self.ring_alarms(now);
+        let next_check = self.run_checks(now);
         let errands = self.run_errands(reach, now, &waker);
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
         let before = tasks.len();
@@ -43,7 +44,7 @@ impl SharePartitionManager {
         }
         self.tasks.lock().extend(tasks);
         self.sweep(now);
-        next_lock.into_iter().chain(errands).min()
+        next_lock.into_iter().chain(next_check).chain(errands).min()
     }
 
     /// Deletes a share coordinator's records below `before`, which are obsolete.

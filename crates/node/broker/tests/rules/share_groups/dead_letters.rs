@@ -165,7 +165,17 @@ fn a_restarted_broker_writes_the_letters_that_it_could_not_write_before() {
         AlterableConfig { name: "milena.topic.name.pattern".into(), config_operation: 0, value: Some(".*".into()) };
     let resources = vec![AlterConfigsResource { resource_type: 4, resource_name: "".into(), configs: vec![config] }];
     s.node.ask(1, &IncrementalAlterConfigsRequest { resources, validate_only: false });
+    (0..40).for_each(|_| s.node.pass_ms(1000));
+    assert_eq!((copied(&s), s.progress().lag), (vec![None], 0), "no member has to fetch");
     assert_eq!(s.get(&mut s.join("two")).0, strings(&[]));
-    (0..20).for_each(|_| s.node.pass_ms(100));
-    assert_eq!((copied(&s), s.progress().lag), (vec![None], 0));
+}
+
+#[test]
+fn looking_for_pending_letters_does_not_choose_a_start_offset() {
+    let s = sharing(&[]);
+    s.set("share.auto.offset.reset", "latest");
+    s.join("one");
+    let s = Sharing { node: s.node.kill(), ..s };
+    (0..40).for_each(|_| s.node.pass_ms(1000));
+    assert_eq!(s.progress().start_offset, Offset::NONE);
 }
