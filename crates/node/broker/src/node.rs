@@ -344,7 +344,7 @@ impl Node {
         }
     }
 
-    /// Whether other brokers show this one all transactions. One that it does not see would look as if it hung.
+    /// Whether the configs show that no ACL can hide a transaction from this broker.
     pub(crate) fn sees_all_transactions(&self) -> bool {
         let Some(authorizer) = &self.clients.authorizer else { return true };
         let to = Destination::Broker { id: self.broker_id, purpose: Purpose::HangingTransactions };

@@ -376,11 +376,9 @@ fn mark(node: &Node, now: Now) -> Step {
 }
 
 fn search(node: &Node, now: Now) -> Step {
-    if !node.sees_all_transactions() {
-        return Step::Idle;
-    }
     let (hanging, after_crash) = (&node.coordinators.hanging_transactions, node.runs_after_crash);
-    Step::SleepUntil(hanging.step(&node.replicas, &node.metadata_cache, &node.outbox, after_crash, now.mono))
+    let (replicas, sees_all) = (&node.replicas, node.sees_all_transactions());
+    Step::SleepUntil(hanging.step(replicas, &node.metadata_cache, &node.outbox, after_crash, sees_all, now.mono))
 }
 
 fn snapshot(node: &Node, now: Now) -> Step {

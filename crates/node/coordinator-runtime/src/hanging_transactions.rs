@@ -5,6 +5,9 @@
 //! brokers for the transactions of the producers in question. A coordinator that is just moving between brokers may be
 //! missed by every one of them, so a transaction counts as hanging only if it is unknown twice in a row.
 //!
+//! A transaction that ACLs hide would look as if it hung, so the request asks for those too. Apache Kafka and earlier
+//! releases ignore that, so their responses count only without an authorizer, or if this broker is a super user.
+//!
 //! Source: Kafka `TransactionsCommand.FindHangingTransactionsCommand`, which operators have to run by hand; KIP-664.
 
 use std::{
@@ -15,7 +18,6 @@ use std::{
 use metadata::{Image, topic_name::TRANSACTION_STATE};
 use parking_lot::Mutex;
 use protocol::{
-    ErrorCode,
     messages::list_transactions::ListTransactionsRequest,
     sorted::SortedSet,
     types::{Monotonic, ProducerId},
@@ -56,6 +58,15 @@ struct State {
     hanging: SortedSet<HangingTransaction>,
 }
 
+/// What the brokers have responded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Responses {
+    Complete,
+    Failed,
+    /// A broker may have hidden transactions. An early retry would only fill its log with denials.
+    Filtered,
+}
+
 /// See the [module](self).
 #[derive(Default)]
 pub struct HangingTransactions {
@@ -79,7 +90,7 @@ impl HangingTransactions {
     }
 
     /// Searches if it is time, and handles the other brokers' responses. `after_crash`: whether the last run of this
-    /// node ended in a crash.
+    /// node ended in a crash. `sees_all`: whether ACLs are known to hide no transaction from this broker.
     ///
     /// # Returns
     /// When to call it again if `notify` does not wake the worker first.
@@ -89,6 +100,7 @@ impl HangingTransactions {
         metadata_cache: &MetadataCache,
         outbox: &Outbox,
         after_crash: bool,
+        sees_all: bool,
         now: Monotonic,
     ) -> Monotonic {
         let waker = Waker::from(Arc::clone(&self.notify));
@@ -107,10 +119,10 @@ impl HangingTransactions {
             state.begin(replicas, &metadata_cache.image(), outbox, now);
         }
         if !state.open.is_empty() {
-            let Some(is_complete) = state.hear(now, &waker) else {
+            let Some(heard) = state.hear(sees_all, now, &waker) else {
                 return state.asked.iter().map(PendingResponse::deadline).min().unwrap_or(now);
             };
-            state.end(replicas, is_complete, now);
+            state.end(replicas, heard, now);
         }
         state.due.unwrap_or(now)
     }
@@ -142,6 +154,7 @@ impl State {
                 let request = ListTransactionsRequest {
                     state_filters: ["Ongoing", "PrepareCommit", "PrepareAbort"].map(Into::into).to_vec(),
                     producer_id_filters: producers.iter().copied().collect(),
+                    include_hidden: true,
                     ..ListTransactionsRequest::default()
                 };
                 outbox.send(
@@ -157,33 +170,34 @@ impl State {
         }
     }
 
-    /// Whether all brokers have responded. `None` while responses are outstanding.
-    fn hear(&mut self, now: Monotonic, waker: &Waker) -> Option<bool> {
+    /// `None` while responses are outstanding.
+    fn hear(&mut self, sees_all: bool, now: Monotonic, waker: &Waker) -> Option<Responses> {
         let Self { asked, known, .. } = self;
-        let mut is_complete = true;
+        let mut heard = Responses::Complete;
         asked.retain_mut(|asked| {
             let Poll::Ready(raw) = asked.poll(now, waker) else { return true };
             let response = raw.as_ref().map_err(|error| *error);
             match response.and_then(|raw| raw.read::<ListTransactionsRequest<'_>>()) {
-                Ok(response) if response.error_code == ErrorCode::NONE => {
+                Ok(response) if response.error_code.is_error() => heard = Responses::Failed,
+                Ok(response) if sees_all || response.includes_hidden => {
                     known.extend(response.transaction_states.iter().map(|one| one.producer_id));
                 }
-                _ => is_complete = false,
+                Ok(_) => heard = Responses::Filtered,
+                Err(_) => heard = Responses::Failed,
             }
             false
         });
-        if !is_complete {
+        if heard != Responses::Complete {
             // An incomplete result is useless.
             asked.clear();
-            return Some(false);
         }
-        asked.is_empty().then_some(true)
+        asked.is_empty().then_some(heard)
     }
 
-    fn end(&mut self, replicas: &ReplicaManager, is_complete: bool, now: Monotonic) {
+    fn end(&mut self, replicas: &ReplicaManager, heard: Responses, now: Monotonic) {
         let open = std::mem::take(&mut self.open);
-        if !is_complete {
-            self.due = Some(now.plus_ms(AGAIN_MS));
+        if heard != Responses::Complete {
+            self.due = Some(now.plus_ms(if heard == Responses::Failed { AGAIN_MS } else { DAY_MS }));
             return;
         }
         let unknown = open.into_iter().filter(|found| !self.known.contains(&found.open.producer_id));

@@ -36,6 +36,8 @@ pub(crate) fn handle(
     let unknown = request.state_filters.iter().filter(is_unknown).map(|name| name.clone().into_owned());
     let unknown_state_filters = unknown.collect::<Vec<_>>();
     let producers = request.producer_id_filters.iter().copied().collect::<SortedSet<_>>();
+    // Authorization has cleared it unless it is granted.
+    let includes_hidden = request.include_hidden;
     let refused = |error_code| ListTransactionsResponse { error_code, ..ListTransactionsResponse::default() };
     let pattern = request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
     let Ok(pattern) = pattern.map(|pattern| Pattern::for_any_text(&pattern.to_text())).transpose() else {
@@ -63,8 +65,9 @@ pub(crate) fn handle(
     if is_too_complex.get() {
         return refused(ErrorCode::INVALID_REGULAR_EXPRESSION).into();
     }
-    Gather::reply(pending, |responses| {
-        let mut merged = ListTransactionsResponse { unknown_state_filters, ..ListTransactionsResponse::default() };
+    Gather::reply(pending, move |responses| {
+        let mut merged =
+            ListTransactionsResponse { unknown_state_filters, includes_hidden, ..ListTransactionsResponse::default() };
         for response in responses {
             match response {
                 Response::Listed(Ok(listed)) => {

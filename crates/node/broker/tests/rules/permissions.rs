@@ -10,6 +10,7 @@ use protocol::{
         fetch::FetchRequest,
         init_producer_id::InitProducerIdRequest,
         list_groups::ListGroupsRequest,
+        list_transactions::ListTransactionsRequest,
         metadata::{MetadataRequest, MetadataRequestTopic},
     },
     types::{BrokerId, ProducerEpoch, ProducerId},
@@ -231,5 +232,35 @@ fn repairs_need_cluster_action_and_discards_need_delete() {
         ];
         let is_allowed = codes.map(|code| code != ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         assert_eq!(is_allowed, [may_fetch, may_fetch, may_discard], "{user}");
+    }
+}
+
+#[test]
+fn only_a_node_that_asks_for_hidden_transactions_gets_them() {
+    const CLUSTER: i8 = 4;
+    const CLUSTER_ACTION: i8 = 9;
+    let mut node = node();
+    node.topic("__transaction_state", 1, &[]);
+    let request = InitProducerIdRequest {
+        transactional_id: Some("tx".into()),
+        transaction_timeout_ms: 10_000,
+        ..InitProducerIdRequest::default()
+    };
+    (0..20).find(|_| node.ask(4, &request).error_code == ErrorCode::NONE).expect("the coordinator loads");
+    let acl = AclCreation {
+        resource_type: CLUSTER,
+        resource_name: "kafka-cluster".into(),
+        resource_pattern_type: LITERAL,
+        principal: "User:peer".into(),
+        host: "*".into(),
+        operation: CLUSTER_ACTION,
+        permission_type: ALLOW,
+    };
+    node.ask(3, &CreateAclsRequest { creations: vec![acl] });
+    for (user, include_hidden, is_listed) in [("peer", true, true), ("peer", false, false), ("nobody", true, false)] {
+        node.log_in(user);
+        let response = node.ask(2, &ListTransactionsRequest { include_hidden, ..ListTransactionsRequest::default() });
+        let listed = (response.transaction_states.len(), response.includes_hidden);
+        assert_eq!(listed, (usize::from(is_listed), is_listed), "{user} {include_hidden}");
     }
 }

@@ -15,6 +15,7 @@ use protocol::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
         describe_producers::{DescribeProducersRequest, TopicRequest},
         fetch::{FetchRequest, PartitionData},
+        list_transactions::ListTransactionsResponse,
         produce::{PartitionProduceResponse, ProduceRequest},
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest},
     },
@@ -373,7 +374,37 @@ fn an_open_transaction_shows_among_the_producers_of_its_partition() {
 
 #[test]
 fn a_transaction_that_no_coordinator_knows_is_found_after_a_crash() {
-    let node = coordinated(&[]);
+    finds_a_hanging_transaction(&[]);
+}
+
+#[test]
+fn a_broker_need_not_be_a_super_user_to_find_hanging_transactions() {
+    finds_a_hanging_transaction(&[crate::permissions::AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")]);
+}
+
+#[test]
+fn a_response_of_an_older_broker_counts_only_if_acls_cannot_have_filtered_it() {
+    let open = ("allow.everyone.if.no.acl.found", "true");
+    for (super_users, requests, found) in [("User:ANONYMOUS", 2, 1), ("User:other", 1, 0)] {
+        let node = coordinated(&[crate::permissions::AUTHORIZER, open, ("super.users", super_users)]);
+        began(&node, 0);
+        let (node, mut responses) = (node.kill(), 0);
+        node.keeps_own_requests.set(true);
+        for _ in 0..200 {
+            node.pass_ms(1000);
+            let Some(outgoing) = node.node.outbox.take_own(Waker::noop()) else { continue };
+            let (id, mut writer) = (outgoing.correlation_id, Writer::new());
+            api::write_response(&mut writer, outgoing.api, 2, id, &ListTransactionsResponse::default()).unwrap();
+            node.node.outbox.complete(id, Ok(RawResponse::new(writer.into_bytes(), api::FRAME_SIZE_LEN, 2)));
+            responses += 1;
+        }
+        let hanging = node.node.coordinators.hanging_transactions.hanging(&node.node.replicas);
+        assert_eq!((responses, hanging.len()), (requests, found), "{super_users}");
+    }
+}
+
+fn finds_a_hanging_transaction(settings: &[(&'static str, &'static str)]) {
+    let node = coordinated(settings);
     assert_eq!(began(&node, 0), 0);
     node.keeps_own_requests.set(false);
     let hanging = |node: &TestNode| {

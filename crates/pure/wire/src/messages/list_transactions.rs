@@ -21,6 +21,10 @@ pub struct ListTransactionsRequest<'a> {
     /// The pattern of transactional ids to return, in the syntax of RE2; null or empty for all.
     #[field(versions = "2+", nullable)]
     pub transactional_id_pattern: Option<Str<'a>>,
+    /// Milena extension: whether to include the transactions that the sender may not describe. It is ignored without
+    /// `ClusterAction`.
+    #[field(tag = 20000, ignorable)]
+    pub include_hidden: bool,
 }
 
 /// The answer to [`ListTransactionsRequest`].
@@ -35,6 +39,9 @@ pub struct ListTransactionsResponse<'a> {
     pub unknown_state_filters: Vec<Str<'a>>,
     /// The transactions and their states.
     pub transaction_states: Vec<TransactionState<'a>>,
+    /// Milena extension: whether the request's `include_hidden` was granted.
+    #[field(tag = 20000, ignorable)]
+    pub includes_hidden: bool,
 }
 
 /// One transaction.

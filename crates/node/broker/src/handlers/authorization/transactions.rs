@@ -186,7 +186,11 @@ impl Authorize<DescribeTransactionsResponse<'static>> for DescribeTransactionsRe
 }
 
 impl Authorize<ListTransactionsResponse<'static>> for ListTransactionsRequest<'_> {
-    fn check(self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListTransactionsResponse<'static>> {
+    fn check(mut self, by: &AuthorizationContext<'_>) -> Authorization<Self, ListTransactionsResponse<'static>> {
+        self.include_hidden = self.include_hidden && by.is_node();
+        if self.include_hidden {
+            return Authorization::Allowed(self);
+        }
         let permissions = by.permissions.clone();
         let add = move |mut response: ListTransactionsResponse<'static>| {
             response.transaction_states.retain(|state| {
