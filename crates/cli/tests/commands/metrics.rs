@@ -11,7 +11,7 @@ use std::{
 
 use testkit::dev::Dev;
 
-use crate::{MILENA, Node};
+use crate::{MILENA, Node, habits::words};
 
 #[path = "../../src/reference/page.rs"]
 mod page;
@@ -129,15 +129,33 @@ fn table(response: &str) -> String {
     format!("\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n{}", rows.into_values().collect::<String>())
 }
 
-#[test]
-fn metrics_page() {
+/// Returns the node, and the addresses of its metrics endpoint and its console.
+fn start() -> (Node, [String; 2]) {
     let data = tempfile::tempdir().unwrap();
     let mut dev = Dev::command(MILENA, Path::new("data"));
     dev.args(["--remote", "remote", "--topic", "orders:1"]).current_dir(data.path());
     let Dev { process, bootstrap_servers, ready } = Dev::start(&mut dev).unwrap();
     let node = Node { process, address: bootstrap_servers, data };
-    let [http, console] =
-        [&ready["nodes"][0]["metrics"], &ready["console"]].map(|url| url.as_str().unwrap().split('/').nth(2).unwrap());
+    let urls = [&ready["nodes"][0]["metrics"], &ready["console"]];
+    (node, urls.map(|url| url.as_str().unwrap().split('/').nth(2).unwrap().to_owned()))
+}
+
+#[test]
+fn a_broker_reports_the_lag_of_a_share_group() {
+    let (node, [http, _]) = start();
+    node.ok_with(&["produce", "orders"], "a\nb\nc\n");
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest"));
+    for (count, lag) in [(1, 2), (2, 0)] {
+        node.ok(&words(&format!("consume orders --share-group w --max-time 2m -n {count}")));
+        let expected = format!(r#"milena_group_lag_records{{group="w",topic="orders",partition="0"}} {lag}"#);
+        let metrics = scrape(&http, "/metrics");
+        assert!(metrics.lines().any(|line| line == expected), "{expected} is missing");
+    }
+}
+
+#[test]
+fn metrics_page() {
+    let (node, [http, console]) = &start();
     node.ok_with(&["produce", "orders"], "a\n");
 
     let mut out = INTRODUCTION.to_owned();

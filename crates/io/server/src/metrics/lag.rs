@@ -1,4 +1,4 @@
-//! Consumer lag of the groups that this broker coordinates.
+//! Consumer lag, for the offsets that this broker stores as a group coordinator or share coordinator.
 //!
 //! Lag needs the partition itself, not only the coordinator. So these metrics cover the partitions that this broker
 //! hosts, as leader or follower; `milena group describe` queries the leaders and covers all. The age of a record is
@@ -91,34 +91,45 @@ impl<T> Largest<T> {
 /// The lag of groups in `partitions`. If there are too many, only the largest are included.
 fn largest_lags(node: &Node, partitions: &[Arc<Partition>]) -> Vec<Lag> {
     let mut has_offsets = false;
-    let groups = &node.coordinators.groups.runtime;
+    let (groups, shares) = (&node.coordinators.groups.runtime, &node.coordinators.share_state);
+    shares.for_each_loaded(|coordinator| has_offsets |= coordinator.progress().next().is_some());
     groups.for_each_loaded(|coordinator| has_offsets |= coordinator.committed_offsets().next().is_some());
     if !has_offsets || partitions.is_empty() {
         return Vec::new();
     }
     // Read the logs first: waiting for a partition under a coordinator's lock would stall its groups.
-    let mut topics = SortedMap::<&str, SortedMap<i32, _>>::new();
+    let (mut ids, mut logs) = (SortedMap::new(), SortedMap::new());
     for partition in partitions {
         let log = (partition, partition.log_start(), partition.high_watermark());
-        topics.entry(partition.topic()).or_default().insert(partition.index(), log);
+        ids.insert(partition.topic(), partition.topic_id());
+        logs.insert((partition.topic_id(), partition.index()), log);
     }
     let mut largest = Largest::new();
-    node.coordinators.groups.runtime.for_each_loaded(|coordinator| {
+    // A share group may have `completed` records after `offset`.
+    let mut offer = |group: &Arc<str>, key: (Uuid, i32), offset: Offset, completed: i64| {
+        let Some(&(partition, start, end)) = logs.get(&key) else { return };
+        // As in `milena group describe`, deleted records are not lag.
+        let next = offset.max(start);
+        let records = end.0.saturating_sub(offset.0.saturating_add(completed).max(start.0)).max(0);
+        let ms = (records == 0).then_some(0);
+        largest.offer(records, || Lag {
+            group: Arc::clone(group),
+            partition: Arc::clone(partition),
+            next,
+            records,
+            ms,
+        });
+    };
+    groups.for_each_loaded(|coordinator| {
         for (group, topic, index, committed) in coordinator.committed_offsets() {
-            let Some(&(partition, start, end)) = topics.get(&**topic).and_then(|logs| logs.get(&index)) else {
-                continue;
-            };
-            // As in `milena group describe`, deleted records are not lag.
-            let next = committed.max(start);
-            let records = end.0.saturating_sub(next.0).max(0);
-            let ms = (records == 0).then_some(0);
-            largest.offer(records, || Lag {
-                group: Arc::clone(group),
-                partition: Arc::clone(partition),
-                next,
-                records,
-                ms,
-            });
+            if let Some(id) = ids.get(&**topic) {
+                offer(group, (*id, index), committed, 0);
+            }
+        }
+    });
+    shares.for_each_loaded(|coordinator| {
+        for (key, status) in coordinator.progress() {
+            offer(&key.group, (key.topic, key.partition), status.start_offset, status.completed_after_start);
         }
     });
     largest.finish()
@@ -159,7 +170,7 @@ fn write_lag(lags: &[Lag], out: &mut Writer) {
     fn series(family: &mut Family<'_>, Lag { group, partition, .. }: &Lag, value: impl Number) {
         family.series(&[("group", group), ("topic", &partition.topic()), ("partition", &partition.index())], value);
     }
-    let help = "Consumer lag in records, for partitions with a replica on the group's coordinator";
+    let help = "Consumer lag in records, for partitions with a replica on their group or share coordinator";
     let mut family = out.gauges("milena_group_lag_records", help);
     for lag in lags {
         series(&mut family, lag, lag.records);

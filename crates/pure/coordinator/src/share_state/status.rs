@@ -25,6 +25,11 @@ fn completed_total(start: Offset, completed: i32) -> i64 {
 }
 
 impl ShareCoordinator {
+    /// The progress of each share partition that has a start offset.
+    pub fn progress(&self) -> impl Iterator<Item = (&SharePartitionKey, SharePartitionStatus)> {
+        self.partitions.iter().filter_map(|(key, stored)| Some((key, self.status(key, stored)?)))
+    }
+
     /// `None` until the partition's leader has chosen a start offset.
     pub(super) fn status(&self, key: &SharePartitionKey, stored: &Stored) -> Option<SharePartitionStatus> {
         let mut start = Some(stored.start).filter(|start| *start >= Offset::ZERO)?;
