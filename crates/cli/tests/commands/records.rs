@@ -177,6 +177,30 @@ fn a_share_consumer_can_be_stopped_while_a_large_record_fills_its_pipe() {
 }
 
 #[test]
+fn a_share_consumer_finishes_its_record_at_the_time_limit() {
+    let node = Node::start();
+    let record = format!("{}\n", "x".repeat(500_000));
+    node.ok_with(&words("produce jobs"), &record);
+    node.ok(&words("config alter group w --set share.auto.offset.reset=earliest"));
+    // A slow machine needs a longer limit to begin the record at all.
+    for seconds in [2, 8, 32, 128] {
+        let mut command = Command::new(MILENA);
+        command.args(words(&format!("consume jobs --share-group w --max-time {seconds}s -b {}", node.address)));
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let has_begun = child.stdout.as_mut().unwrap().read_exact(&mut [0]).is_ok();
+        if has_begun {
+            // The full pipe holds the record back until the limit has expired.
+            std::thread::sleep(std::time::Duration::from_secs(seconds));
+        }
+        let rest = child.wait_with_output().unwrap().stdout;
+        if has_begun {
+            return assert_eq!(1 + rest.len(), record.len());
+        }
+    }
+    panic!("the record was never delivered");
+}
+
+#[test]
 fn a_share_consumer_acknowledges_only_what_it_has_printed() {
     let node = Node::start();
     node.ok_with(&words("produce jobs"), "1\n2\n3\n4\n5\n");
