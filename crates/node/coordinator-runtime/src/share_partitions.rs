@@ -230,7 +230,7 @@ impl SharePartitionManager {
         let may_have_dead_letters = led.is_busy();
         led.close(error);
         if may_have_dead_letters {
-            self.schedule_checks([(led.key.topic, led.key.partition)]);
+            self.check_again((led.key.topic, led.key.partition));
         }
     }
 

@@ -6,11 +6,14 @@
 //! which therefore cannot add any later.
 
 use coordinator::share_state::{Body, Response, SharePartitionKey};
-use metadata::{Delta, dead_letters, topic_name::SHARE_GROUP_STATE};
+use metadata::{
+    Delta, dead_letters,
+    topic_name::{SHARE_GROUP_STATE, is_internal},
+};
 use protocol::{
     ErrorCode,
-    sorted::SortedSet,
-    types::{Monotonic, Now},
+    sorted::{SortedMap, SortedSet},
+    types::{LeaderEpoch, Monotonic, Now, Offset},
 };
 use replication::{share_partition::delivery, share_session::Key};
 
@@ -27,6 +30,8 @@ pub(super) struct Checks {
     next_round: SortedSet<Key>,
     next_round_at: Monotonic,
     reads: usize,
+    /// The epoch in which this node last checked a partition. A change of only the ISR needs no other check.
+    checked: SortedMap<Key, LeaderEpoch>,
 }
 
 impl SharePartitionManager {
@@ -40,9 +45,19 @@ impl SharePartitionManager {
     pub fn apply(&self, delta: &Delta) {
         let changed = delta.partitions_changed.iter();
         self.schedule_checks(changed.flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index))));
+        let mut checks = self.checks.lock();
+        for (id, topic) in &delta.topics_deleted {
+            topic.partitions.keys().for_each(|index| _ = checks.checked.remove(&(*id, *index)));
+        }
     }
 
-    pub(super) fn schedule_checks(&self, partitions: impl IntoIterator<Item = Key>) {
+    /// Checks a partition even if it has been checked in this leader epoch.
+    pub(super) fn check_again(&self, partition: Key) {
+        self.checks.lock().checked.remove(&partition);
+        self.schedule_checks([partition]);
+    }
+
+    fn schedule_checks(&self, partitions: impl IntoIterator<Item = Key>) {
         // Without this topic there is no state, and a read would create the topic.
         if self.metadata_cache.image().topics.by_name(SHARE_GROUP_STATE).is_none() {
             return;
@@ -72,15 +87,29 @@ impl SharePartitionManager {
             && let Some((topic, partition)) = checks.this_round.pop_first()
         {
             // The image, unlike the partition, never waits for a disk.
-            let state = image.topics.by_id(topic).and_then(|topic| topic.partitions.get(&partition));
+            let known = image.topics.by_id(topic).filter(|topic| !is_internal(&topic.name));
+            let state = known.and_then(|topic| topic.partitions.get(&partition));
             let Some(state) = state.filter(|it| it.leader == Some(self.metadata_cache.broker_id())) else { continue };
+            let epoch = state.leader_epoch;
+            if groups.is_empty() || checks.checked.insert((topic, partition), epoch) == Some(epoch) {
+                continue;
+            }
             for group in &groups {
                 let key = SharePartitionKey { group: (*group).into(), topic, partition };
-                self.send(key.clone(), Body::Read { leader_epoch: state.leader_epoch }, Recipient::Checking(key), now);
+                self.send(key.clone(), Body::ReadSummary, Recipient::Finding(key, epoch), now);
                 checks.reads += 1;
             }
         }
         (checks.this_round.is_empty() && !checks.next_round.is_empty()).then(|| checks.next_round_at.max(now.mono))
+    }
+
+    /// Reads the whole state only if the group has one, because Apache Kafka logs any other read as an error.
+    pub(super) fn continue_check(&self, key: SharePartitionKey, epoch: LeaderEpoch, summary: &Response, now: Now) {
+        if summary.error.is_none() && summary.start != Offset::NONE {
+            self.send(key.clone(), Body::Read { leader_epoch: epoch }, Recipient::Checking(key), now);
+        } else {
+            self.finish_check(&key, summary, now);
+        }
     }
 
     pub(super) fn finish_check(&self, key: &SharePartitionKey, state: &Response, now: Now) {
@@ -92,6 +121,7 @@ impl SharePartitionManager {
         let mut checks = self.checks.lock();
         checks.reads -= 1;
         if has_failed {
+            checks.checked.remove(&partition);
             checks.next_round.insert(partition);
             checks.next_round_at = now.mono.plus_ms(RETRY_MS);
         }

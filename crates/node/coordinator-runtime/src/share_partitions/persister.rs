@@ -46,7 +46,9 @@ pub(super) enum Recipient {
     Opening(Arc<LeaderSharePartition>),
     /// To this share partition, which has stored a change.
     Writing(Arc<LeaderSharePartition>),
-    /// To the check for pending dead letters.
+    /// To the check for pending dead letters in this leader epoch, which has asked whether there is any state.
+    Finding(SharePartitionKey, LeaderEpoch),
+    /// To that check, which has asked for the state.
     Checking(SharePartitionKey),
 }
 
@@ -117,6 +119,7 @@ impl SharePartitionManager {
     fn handle_response(&self, to: Recipient, response: Response, now: Now) {
         let (led, result) = match to {
             Recipient::Promise(promise) => return promise.complete(response),
+            Recipient::Finding(key, epoch) => return self.continue_check(key, epoch, &response, now),
             Recipient::Checking(key) => return self.finish_check(&key, &response, now),
             Recipient::Opening(led) => {
                 let result = led.opened(&response, &self.settings(&led.key.group), now);
