@@ -159,8 +159,8 @@ pub struct MirrorContext<'a> {
 }
 
 impl MirrorContext<'_> {
-    /// Whether a topic's state may have findings or resets, or be an orphan or partly stopped. Milena 0.2.0 drops these
-    /// fields as a broker, and rejects them as a controller.
+    /// Whether a topic's state may have findings, or be an orphan or partly stopped. Milena 0.2.0 drops these fields as
+    /// a broker, and rejects them as a controller.
     fn is_upgraded(&self) -> bool {
         MilenaVersion::LATEST.lacked_by(self.image, (self.voters)()).is_empty()
     }

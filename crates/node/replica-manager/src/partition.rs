@@ -188,6 +188,8 @@ struct OpenPartition {
     remote: Option<Arc<dyn RemoteLog>>,
     /// Set for mirror topics.
     mirroring: Option<Box<Mirroring>>,
+    /// Whether this leader has yet to make up for a mirror's producer reset that its log lacks.
+    has_missed_reset: bool,
 }
 
 pub struct Partition {
@@ -440,6 +442,7 @@ impl Partition {
             copy: CompactedCopy::default(),
             remote: config.remote.clone(),
             mirroring: None,
+            has_missed_reset: false,
         };
         inner.update_mirroring(config);
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the

@@ -17,7 +17,7 @@ pub use config::{MirrorConfig, MirrorConfigError, Phase, config_name, keys, spli
 pub use findings::{FindingKind, Findings};
 pub use omissions::Omissions;
 pub use patterns::{Expression, Patterns, Released, can_be_mirrored};
-pub use topic::{ParseTopicMirrorError, ProducerReset, TOPIC_CONFIG, TopicMirror, TopicState, Truncation};
+pub use topic::{ParseTopicMirrorError, TOPIC_CONFIG, TopicMirror, TopicState, Truncation};
 pub use transition::TransitionError;
 
 /// The topic configs whose effective values a mirror copies, and which clients cannot change until it has stopped.

@@ -4,7 +4,7 @@
 use std::{path::Path, sync::Arc};
 
 use broker::node::Node;
-use metadata::mirror::{ProducerReset, TopicMirror, TopicState, Truncation};
+use metadata::mirror::{TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode,
     messages::{
@@ -162,47 +162,75 @@ fn a_new_leader_finishes_a_stop_and_every_replica_takes_a_snapshot() {
     cluster.until("snapshots", |cluster| has_snapshot(cluster, 1) && has_snapshot(cluster, 2));
 }
 
-fn stopped_at(end: i64, leader_epoch: i32) -> TopicMirror {
-    let mut mirror = TopicMirror::new("dr", TopicState::Stopped);
-    mirror.resets.insert(0, ProducerReset { end: Offset(end), leader_epoch: LeaderEpoch(leader_epoch) });
-    mirror
+/// Starts the next leader epoch of a partition whose mirror stopped in epoch 1, and has since been deleted.
+fn elect(node: &TestNode, is_unclean: bool) {
+    let partition = only_partition(node);
+    let old = partition.current_state().unwrap();
+    let (epoch, partition_epoch) = (LeaderEpoch(old.epoch.0 + 1), old.partition_epoch + 1);
+    let (mirror_stop_epoch, is_recovering) = (Some(LeaderEpoch(1)), is_unclean);
+    let term = PartitionState { epoch, partition_epoch, mirror_stop_epoch, is_recovering, ..old };
+    node.node.replicas.apply_effects(&partition, partition.apply_state(term));
 }
 
 #[test]
 fn a_leader_that_missed_a_stop_resets_the_producers_once() {
-    // The log lacks only the reset, or records too, or has uncommitted records beyond it.
-    for mirror in [stopped_at(3, 0), stopped_at(9, 0), stopped_at(1, 1)] {
+    for is_empty in [false, true] {
         let node = coordinated(&[]);
         let partition = only_partition(&node);
         node.produced("t", sequenced(7, 0, 0, 1));
         began(&node, 0);
-        (0..2).for_each(|_| next_epoch(&node.node, &partition, &mirror));
-        assert!(partition.check_produce(-1, &[], START.wall).is_err(), "{mirror}: no writes before the reset");
+        if is_empty {
+            partition.delete_records(Offset(2)).unwrap();
+        }
+        [true, false].into_iter().for_each(|is_unclean| elect(&node, is_unclean));
+        assert!(partition.check_produce(-1, &[], START.wall).is_err(), "{is_empty}: no writes before the reset");
         node.work();
-        assert_eq!(partition.latest_offset(FetchIsolation::TxnCommitted).0, Offset(4), "{mirror}");
-        assert_eq!(node.produced("t", sequenced(7, 0, 0, 1)), 4, "{mirror}");
+        assert_eq!(partition.latest_offset(FetchIsolation::TxnCommitted).0, Offset(4), "{is_empty}");
+        assert_eq!(node.produced("t", sequenced(7, 0, 0, 1)), 4, "{is_empty}");
         began(&node, 0);
-        next_epoch(&node.node, &partition, &mirror);
+        elect(&node, true);
         node.work();
-        assert_eq!((partition.log_end(), partition.open_transactions().len()), (Offset(6), 1), "{mirror}");
-        node.assert_no_missed_work();
+        assert_eq!((partition.log_end(), partition.open_transactions().len()), (Offset(6), 1), "{is_empty}");
     }
+}
+
+#[test]
+fn a_clean_election_keeps_the_producers_of_an_empty_log() {
+    let node = coordinated(&[]);
+    elect(&node, true);
+    node.produced("t", sequenced(7, 0, 0, 1));
+    only_partition(&node).delete_records(Offset(1)).unwrap();
+    elect(&node, false);
+    node.work();
+    assert_eq!(node.produced("t", sequenced(7, 0, 0, 1)), 0, "a retry");
+}
+
+#[test]
+fn a_leader_that_missed_a_stop_resets_the_producers_once_a_failback_is_canceled() {
+    let node = coordinated(&[]);
+    node.produced("t", sequenced(7, 0, 0, 1));
+    enter(&node, TopicState::LogAlignment);
+    elect(&node, true);
+    node.work();
+    assert_eq!(only_partition(&node).log_end(), Offset(1));
+    enter(&node, TopicState::Stopped);
+    assert_eq!(node.produced("t", sequenced(7, 0, 0, 1)), 2);
 }
 
 #[test]
 fn a_leader_that_has_the_reset_appends_no_other() {
     for has_transaction in [false, true] {
         let node = coordinated(&[]);
-        let partition = only_partition(&node);
         node.produced("t", sequenced(7, 0, 0, 1));
-        enter(&node, TopicState::Stopping);
-        apply(&node.node, &partition, &stopped_at(2, 0), None);
+        next_epoch(&node.node, &only_partition(&node), &TopicMirror::new("dr", TopicState::Stopping));
+        node.work();
+        enter(&node, TopicState::Stopped);
         if has_transaction {
             began(&node, 0);
         }
-        next_epoch(&node.node, &partition, &stopped_at(2, 0));
+        elect(&node, true);
         node.work();
-        assert_eq!(partition.log_end(), Offset(2 + i64::from(has_transaction)));
+        assert_eq!(only_partition(&node).log_end(), Offset(2 + i64::from(has_transaction)));
     }
 }
 
@@ -215,7 +243,7 @@ fn a_missed_reset_is_appended_after_later_markers_but_not_after_a_local_producer
         if is_marker {
             began(&node, 0);
         }
-        // This leader does not know about the reset, like an earlier release.
+        // This leader does not know about the stop, like an earlier release.
         next_epoch(&node.node, &partition, &TopicMirror::new("dr", TopicState::Stopped));
         if is_marker {
             assert_eq!(commit_as(&node, COORDINATOR, 1), ErrorCode::NONE);
@@ -223,7 +251,7 @@ fn a_missed_reset_is_appended_after_later_markers_but_not_after_a_local_producer
             began(&node, 0);
         }
         let end = partition.log_end();
-        next_epoch(&node.node, &partition, &stopped_at(9, 0));
+        elect(&node, false);
         node.work();
         assert_eq!(partition.log_end(), end.plus(i64::from(is_marker)));
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use metadata::mirror::{ProducerReset, TopicMirror, TopicState};
+use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     ErrorCode,
     api::ApiKey,
@@ -22,7 +22,7 @@ use protocol::{
     },
     sorted::SortedSet,
     status::{MirrorFaultKind, MirrorPartitionStatus, RepairState, SyncStatus, SyncTask},
-    types::{LeaderEpoch, Offset},
+    types::Offset,
 };
 use storage::disk::read_file;
 
@@ -160,18 +160,17 @@ fn the_manager_follows_topics_and_stops_them_without_the_source() {
 }
 
 #[test]
-fn a_stop_records_the_position_of_its_producer_reset() {
+fn a_stop_appends_one_producer_reset_in_its_own_leader_epoch() {
     let mut cluster = with_source(1, &[], &[]);
     create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t");
-    cluster.until("the topic", |cluster| state(cluster, "t").is_some());
-    cluster.until("the records", |cluster| {
-        let topic = cluster.node(0).replicas.topics.by_name("t");
-        topic.is_some_and(|topic| topic.partition(0).is_some_and(|it| it.high_watermark() == Offset(3)))
-    });
+    cluster.until("the records", |cluster| has_copied(cluster, 3));
     move_to(&mut cluster, TopicState::Stopping);
     cluster.until("the stop", |cluster| state(cluster, "t") == Some(TopicState::Stopped));
-    let stopped = TopicMirror::of_topic(&cluster.node(0).image(), "t").unwrap();
-    assert_eq!(stopped.resets.get(&0), Some(&ProducerReset { end: Offset(4), leader_epoch: LeaderEpoch(0) }));
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("the restart", |cluster| has_copied(cluster, 4));
+    cluster.pass(1000);
+    assert!(has_copied(&cluster, 4));
 }
 
 #[test]

@@ -87,7 +87,6 @@ impl Tracked {
             open_transactions: readiness.open_transactions,
             stable_offsets: Some(position.stable_offsets.clone()),
             has_holes: Some(position.has_holes),
-            leader_epoch: Some(readiness.leader_epoch),
             skipped: current.and_then(|report| report.skipped.clone()),
             unverified: current.and_then(|report| report.unverified.clone()),
             ..MirrorPartitionStatus::default()

@@ -8,10 +8,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use metadata::{
-    image::TopicImage,
-    mirror::{ProducerReset, TopicMirror, TopicState},
-};
+use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     messages::incremental_alter_configs::AlterConfigsResource,
     sorted::{SortedMap, SortedSet},
@@ -39,8 +36,6 @@ const STUCK_MS: u64 = 5_000;
 const STRAGGLER_MS: u64 = 2_000;
 /// Keeps the config within its size limit.
 const UNFINISHED_MAX: usize = 500;
-/// A longer config omits the resets, which must never block a stop. The rest of the size limit is for other fields.
-const WITH_RESETS_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Default)]
 pub(super) struct Transitions {
@@ -121,22 +116,6 @@ fn successor(state: TopicState) -> Option<TopicState> {
     }
 }
 
-/// Adds the producer resets that leaders have committed since the last revision.
-fn with_resets(mut member: TopicMirror, topic: &TopicImage, leaders: &LeaderPoll) -> TopicMirror {
-    let reset_of = |partition: i32| {
-        let status = leaders.status(topic, partition, &member).filter(|status| status.is_settled)?;
-        Some((partition, ProducerReset { end: status.destination_offset, leader_epoch: status.leader_epoch? }))
-    };
-    // The high watermark of a partition that has stopped before the others includes local records.
-    let stopping = topic.partitions.keys().copied().filter(|it| member.state_of(*it) == TopicState::Stopping);
-    let resets = stopping.filter_map(reset_of).collect::<Vec<_>>();
-    member.resets.extend(resets);
-    if member.to_string().len() > WITH_RESETS_BYTES_MAX {
-        member.resets = SortedMap::new();
-    }
-    member
-}
-
 fn transition(
     cx: &MirrorContext<'_>,
     leaders: &LeaderPoll,
@@ -144,11 +123,6 @@ fn transition(
     is_late: bool,
 ) -> Option<AlterConfigsResource<'static>> {
     let (topic, member) = (cx.image.topics.by_name(name)?, TopicMirror::of_topic(cx.image, name)?);
-    let member = if member.state == TopicState::Stopping && cx.is_upgraded() {
-        with_resets(member, topic, leaders)
-    } else {
-        member
-    };
     let mut next = member.next(successor(member.state)?);
     let is_settled = |partition: i32| {
         member.state_of(partition) == TopicState::Stopped

@@ -433,12 +433,14 @@ impl Partition {
                 let answered = inner.role.refuse_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 inner.log.begin_epoch(inner.state.epoch);
                 inner.role = Role::Leader(Box::new(config.leader(&self.topic, &inner.state, &inner.log, end)));
+                inner.check_for_missed_reset();
                 answered
             }
         };
         Ok(PartitionEffects {
             fetches_to_wake: inner.waiters.take_all(),
             produces_to_complete: answered,
+            needs_sync: inner.has_mirror_work(),
             ..PartitionEffects::default()
         })
     }

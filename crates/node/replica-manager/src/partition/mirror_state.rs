@@ -8,14 +8,14 @@
 //! Each leader that sees STOPPING appends a reset of its own, even if its log already ends with one. Only a committed
 //! batch of its own epoch proves that no in-sync replica has further batches from the source.
 //!
-//! An unclean election can choose a replica that missed the reset. The topic's state records the reset's position, so
-//! that leader stops the partition again before it accepts writes.
+//! An unclean election can choose a replica that missed the reset. A stop begins a new leader epoch, which the
+//! partition's metadata keeps, so a leader whose log is older stops the partition again before it accepts writes.
 //!
 //! Truncating and stopping wait for the disk, so the workers that sync logs do both.
 
 use std::sync::Arc;
 
-use metadata::mirror::{FindingKind, ProducerReset, TopicMirror, TopicState, Truncation};
+use metadata::mirror::{FindingKind, TopicMirror, TopicState, Truncation};
 use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId},
@@ -49,10 +49,8 @@ pub(super) struct Mirroring {
     epoch: Option<LeaderEpoch>,
     /// Where the leader has yet to truncate its log.
     cut: Option<Offset>,
-    /// The end of the reset that this leader has appended in this state.
+    /// In STOPPING: the end of the reset that this leader has appended.
     reset_end: Option<Offset>,
-    /// In STOPPED: whether this leader has yet to make up for the reset that its log lacks.
-    has_missed_reset: bool,
 }
 
 impl PartitionConfig {
@@ -67,11 +65,14 @@ impl OpenPartition {
     /// Call this after a change of the config or the term.
     pub(super) fn update_mirroring(&mut self, config: &PartitionConfig) {
         let old = self.mirroring.take();
-        let Some(mirror) = &config.topic.mirror else { return };
+        self.mirroring = config.topic.mirror.as_ref().map(|mirror| Box::new(self.next_mirroring(mirror, old)));
+        self.check_for_missed_reset();
+    }
+
+    fn next_mirroring(&self, mirror: &Arc<TopicMirror>, old: Option<Box<Mirroring>>) -> Mirroring {
         let epoch = self.state.is_leader.then_some(self.state.epoch);
         let state = mirror.state_of(self.log.partition().partition);
-        let mut new =
-            Mirroring { mirror: Arc::clone(mirror), state, epoch, cut: None, reset_end: None, has_missed_reset: false };
+        let mut new = Mirroring { mirror: Arc::clone(mirror), state, epoch, cut: None, reset_end: None };
         if epoch.is_some() {
             let old = old.filter(|old| old.epoch.is_some());
             let in_same_state = old.as_ref().filter(|old| old.state == state);
@@ -81,30 +82,31 @@ impl OpenPartition {
                 _ => truncation.and_then(|truncation| self.plan_cut(truncation)),
             };
             new.reset_end = in_same_state.filter(|old| old.epoch == epoch).and_then(|old| old.reset_end);
-            let reset = mirror.resets.get(&self.log.partition().partition);
-            new.has_missed_reset = state == TopicState::Stopped && reset.is_some_and(|reset| self.lacks(*reset));
         }
-        self.mirroring = Some(Box::new(new));
+        new
     }
 
-    /// Whether this leader's log has missed `reset`. Never true if the producer state has records from after the stop,
-    /// because another reset would abort their transactions.
-    fn lacks(&self, reset: ProducerReset) -> bool {
-        let log = &self.log;
-        let is_older = |offset: Offset| {
-            offset >= log.start() && log.epochs().epoch_of(offset).is_some_and(|epoch| reset.follows(epoch, offset))
+    /// Call this also after a leader has restored its log from remote storage.
+    pub(super) fn check_for_missed_reset(&mut self) {
+        let is_writable = self.state.is_leader && self.read_only_mirror().is_none();
+        let stop_epoch = self.state.mirror_stop_epoch.filter(|_| is_writable);
+        self.has_missed_reset = stop_epoch.is_some_and(|epoch| self.has_missed_reset || self.predates(epoch));
+    }
+
+    /// Whether the log, or at least its producer state, is from before `epoch`. Never true if a later transaction is
+    /// open in the log, because another reset would abort it.
+    fn predates(&self, epoch: LeaderEpoch) -> bool {
+        let (log, producers) = (&self.log, self.log.producers().producers());
+        // Deleted records have no epoch. Only an unclean election can have chosen a replica that lacks the reset.
+        let is_suspect = self.state.is_recovering && !producers.is_empty();
+        let is_older = |offset: Offset| match offset < log.start() {
+            true => is_suspect,
+            false => log.epochs().epoch_of(offset).is_some_and(|written_in| written_in < epoch),
         };
         // An earlier leader may have appended its abort markers, but not the reset after them.
-        let last_of_producers = || {
-            let producers = log.producers().producers().values();
-            producers.filter_map(|it| it.batches().last().map(|last| last.last_offset).max(it.transaction_start)).max()
-        };
-        self.state.epoch > reset.leader_epoch
-            && (is_older(log.end().plus(-1)) || last_of_producers().is_some_and(is_older))
-    }
-
-    pub(super) fn has_missed_reset(&self) -> bool {
-        self.mirroring.as_ref().is_some_and(|it| it.has_missed_reset)
+        let last_writes =
+            producers.values().filter_map(|it| it.batches().last().map(|it| it.last_offset).max(it.transaction_start));
+        is_older(log.end().plus(-1)) || last_writes.max().is_some_and(is_older)
     }
 
     pub(super) fn truncation(&self) -> Option<Truncation> {
@@ -168,11 +170,11 @@ impl OpenPartition {
     }
 
     fn must_stop(&self) -> bool {
-        self.mirroring.as_ref().is_some_and(|it| {
-            it.has_missed_reset
-                || it.state == TopicState::Stopping
+        self.has_missed_reset
+            || self.mirroring.as_ref().is_some_and(|it| {
+                it.state == TopicState::Stopping
                     && (it.reset_end != Some(self.log.end()) || self.log.must_roll_after_reset())
-        })
+            })
     }
 
     /// Whether [`Partition::do_mirror_work`] has anything left to do.
@@ -189,7 +191,7 @@ impl OpenPartition {
     pub(super) fn check_writable(&self) -> Result<(), AppendError> {
         match self.read_only_mirror() {
             Some(mirror) if self.state.is_leader => Err(AppendError::ReadOnly(Arc::clone(mirror))),
-            None if !self.must_truncate() && !self.has_missed_reset() => Ok(()),
+            None if !self.must_truncate() && !self.has_missed_reset => Ok(()),
             _ => Err(AppendError::NotLeader),
         }
     }
@@ -244,7 +246,8 @@ impl Partition {
     /// for another sync at its next [`tick`](Self::tick).
     pub fn do_mirror_work(&self, now: Now) -> PartitionEffects {
         let mut effects = PartitionEffects::default();
-        if self.config.load().topic.mirror.is_none() {
+        let has_stopped = self.with_assigned_state(|term| term.mirror_stop_epoch.is_some());
+        if self.config.load().topic.mirror.is_none() && !has_stopped {
             return effects;
         }
         let mut guard = self.lock_log();
@@ -288,7 +291,7 @@ impl Partition {
     }
 
     fn reset_producers(&self, inner: &mut OpenPartition, now: Now) -> Result<(), storage::AppendError> {
-        if inner.mirroring.as_ref().is_some_and(|it| it.has_missed_reset || it.reset_end != Some(inner.log.end())) {
+        if inner.has_missed_reset || inner.mirroring.as_ref().is_some_and(|it| it.reset_end != Some(inner.log.end())) {
             for (start, producer) in inner.log.producers().open_transactions().collect::<Vec<_>>() {
                 inner.abort(producer, now.wall)?;
                 protocol::mark!("mirror.aborts-transaction");
@@ -300,8 +303,9 @@ impl Partition {
             if !bugs::on("mirror-without-reset") {
                 inner.log.reset_producers(inner.state.epoch, now.wall)?;
             }
+            inner.has_missed_reset = false;
             if let Some(mirroring) = &mut inner.mirroring {
-                (mirroring.reset_end, mirroring.has_missed_reset) = (Some(inner.log.end()), false);
+                mirroring.reset_end = Some(inner.log.end());
             }
         }
         inner.log.roll_after_reset(now.wall)

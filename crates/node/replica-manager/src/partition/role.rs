@@ -49,6 +49,8 @@ pub struct PartitionState {
     pub is_reassigning: bool,
     /// Whether the leader was elected from outside the ISR, and has yet to report that it has recovered.
     pub is_recovering: bool,
+    /// See [`PartitionImage::mirror_stop_epoch`].
+    pub mirror_stop_epoch: Option<LeaderEpoch>,
     /// The racks of the replicas. Only the leader needs them, so they are empty on followers.
     pub racks: ReplicaRacks,
 }
@@ -76,6 +78,7 @@ impl PartitionState {
             is_added: partition.adding_replicas.contains(&broker),
             is_reassigning: !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty(),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
+            mirror_stop_epoch: partition.mirror_stop_epoch,
             racks: if is_leader { ReplicaRacks::of(image, partition) } else { ReplicaRacks::default() },
         }
     }

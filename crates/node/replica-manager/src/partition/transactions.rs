@@ -131,7 +131,7 @@ impl Partition {
         let inner = &mut *guard;
         let is_asked = |current: LeaderEpoch| epoch == LeaderEpoch::NONE || current == epoch;
         // A marker must not end a transaction of the source's producer with the same ID.
-        let is_beginning = inner.is_restoring_tier_state() || inner.has_missed_reset();
+        let is_beginning = inner.is_restoring_tier_state() || inner.has_missed_reset;
         let takes_marker = inner.takes_marker(end.producer_id);
         let Some(leader) = inner.role.leader().filter(|leader| is_asked(leader.epoch()) && !is_beginning) else {
             return Err(AppendError::NotLeader);

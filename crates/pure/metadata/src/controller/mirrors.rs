@@ -3,6 +3,8 @@
 //! - A topic's `milena.mirror` changes only to the next revision, along the transitions of [`TopicMirror::check_next`].
 //!   A stale revision or leader epoch gets INVALID_UPDATE_VERSION. Repeating the current value changes nothing.
 //! - A truncation starts a new leader epoch in the same batch, so followers truncate as after any leader change.
+//! - So does a stop, and each partition records that epoch. A replica that is elected later can then tell whether it
+//!   missed the stop, whatever has become of the topic's `milena.mirror`.
 //! - Every mirror topic names an existing mirror, and every registered broker can keep it read-only.
 //!
 //! # The mirror's manager
@@ -109,7 +111,7 @@ impl Controller {
         }
     }
 
-    /// Checks a change of a topic's configs. Returns the records that start the leader epochs of new truncations.
+    /// Checks a change of a topic's configs. Returns the records that start the leader epochs of truncations or a stop.
     pub(super) fn check_mirror_topic(
         &self,
         topic: &str,
@@ -129,6 +131,9 @@ impl Controller {
         let Some(new) = new else { return Ok(Vec::new()) };
         if old.as_ref().is_none_or(|old| old.state == TopicState::Stopped) {
             self.check_joining(topic, &new.name)?;
+        }
+        if new.state == TopicState::Stopping && old.as_ref().is_some_and(TopicMirror::is_copying) {
+            return Ok(self.start_stop_epochs(topic));
         }
         let added = old.iter().flat_map(|old| new.truncations_since(old));
         added.map(|(partition, truncation)| self.start_epoch(topic, partition, truncation.leader_epoch)).collect()
@@ -166,6 +171,18 @@ impl Controller {
 
     fn mirror_value(&self, mirror: &str, key: &str) -> Option<&str> {
         MirrorConfig::defaults(self.image())?.get(&config_name(mirror, key)).map(String::as_str)
+    }
+
+    fn start_stop_epochs(&self, topic: &str) -> Vec<MetadataRecord> {
+        let Some(topic) = self.image().topics.by_name(topic) else { return Vec::new() };
+        let changes = topic.partitions.iter().map(|(&partition_id, partition)| {
+            let mirror_stop_epoch = LeaderEpoch(partition.leader_epoch.0.wrapping_add(1));
+            let record =
+                PartitionChangeRecord { partition_id, topic_id: topic.id, mirror_stop_epoch, ..Default::default() };
+            // An offline partition starts that epoch with its next election.
+            PartitionChangeRecord { leader: partition.leader.unwrap_or(record.leader), ..record }.into()
+        });
+        changes.collect()
     }
 
     fn start_epoch(&self, topic: &str, partition: i32, epoch: LeaderEpoch) -> Result<MetadataRecord, MirrorError> {

@@ -74,6 +74,8 @@ pub struct PartitionImage {
     /// Replicas that have not been in the ISR since the last unclean election, which may have given up records that
     /// they knew to be committed. Replay derives this list, so only snapshots store it.
     pub superseded_replicas: Vec<BrokerId>,
+    /// The first leader epoch after a mirror last stopped copying. Producers from earlier epochs are the source's.
+    pub mirror_stop_epoch: Option<LeaderEpoch>,
     /// The leader; `None` while no replica can lead.
     pub leader: Option<BrokerId>,
     /// Whether the leader was elected from outside the ISR and may lack records.
@@ -95,6 +97,7 @@ impl PartitionImage {
             eligible_leader_replicas: record.eligible_leader_replicas.unwrap_or_default(),
             last_known_elr: record.last_known_elr.unwrap_or_default(),
             superseded_replicas: record.superseded_replicas,
+            mirror_stop_epoch: known_epoch(record.mirror_stop_epoch),
             leader: (record.leader != NO_LEADER).then_some(record.leader),
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
             leader_epoch: record.leader_epoch,
@@ -121,6 +124,7 @@ impl PartitionImage {
             eligible_leader_replicas: some(&self.eligible_leader_replicas),
             last_known_elr: some(&self.last_known_elr),
             superseded_replicas: self.superseded_replicas.clone(),
+            mirror_stop_epoch: self.mirror_stop_epoch.unwrap_or(LeaderEpoch::NONE),
         }
     }
 
@@ -146,6 +150,7 @@ impl PartitionImage {
         if let Some(directories) = record.directories {
             self.directories = directories;
         }
+        self.mirror_stop_epoch = known_epoch(record.mirror_stop_epoch).or(self.mirror_stop_epoch);
         if record.leader != NO_LEADER_CHANGE {
             self.leader = (record.leader != NO_LEADER).then_some(record.leader);
             self.leader_epoch.0 = self.leader_epoch.0.wrapping_add(1);
@@ -177,6 +182,10 @@ impl PartitionImage {
         let index = self.replicas.iter().position(|&replica| replica == broker)?;
         self.directories.get(index).copied()
     }
+}
+
+fn known_epoch(epoch: LeaderEpoch) -> Option<LeaderEpoch> {
+    (epoch != LeaderEpoch::NONE).then_some(epoch)
 }
 
 fn recovery_state(code: i8) -> Result<LeaderRecoveryState, ReplayError> {

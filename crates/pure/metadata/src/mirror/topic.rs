@@ -66,23 +66,6 @@ impl Truncation {
     }
 }
 
-/// The position of the producer reset that completed a partition's stop. Local producers write only after it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProducerReset {
-    /// The offset after the reset.
-    pub end: Offset,
-    pub leader_epoch: LeaderEpoch,
-}
-
-impl ProducerReset {
-    /// Whether the record at `offset`, of the leader epoch `epoch`, is known to be older than the reset. A record of an
-    /// earlier epoch may have a higher offset, if it was never committed.
-    #[must_use]
-    pub fn follows(self, epoch: LeaderEpoch, offset: Offset) -> bool {
-        epoch >= LeaderEpoch(0) && (epoch, offset) < (self.leader_epoch, self.end.plus(-1))
-    }
-}
-
 /// A topic's membership in a mirror.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMirror {
@@ -101,8 +84,6 @@ pub struct TopicMirror {
     pub is_orphan: bool,
     /// In `STOPPING`, the partitions that have yet to reset their producers; `None` for all. The others are writable.
     pub unfinished: Option<SortedSet<i32>>,
-    /// By partition, for those that have stopped. Tells a replica that is elected later whether it missed the stop.
-    pub resets: SortedMap<i32, ProducerReset>,
 }
 
 impl TopicMirror {
@@ -118,7 +99,6 @@ impl TopicMirror {
             findings: Findings::default(),
             is_orphan: false,
             unfinished: None,
-            resets: SortedMap::new(),
         }
     }
 
@@ -195,10 +175,6 @@ impl fmt::Display for TopicMirror {
         for (index, partition) in self.unfinished.iter().flatten().enumerate() {
             write!(f, "{}{partition}", if index == 0 { ",unfinished=" } else { ";" })?;
         }
-        for (index, (partition, reset)) in self.resets.iter().enumerate() {
-            let separator = if index == 0 { ",reset=" } else { ";" };
-            write!(f, "{separator}{partition}:{}:{}", reset.end.0, reset.leader_epoch.0)?;
-        }
         Ok(())
     }
 }
@@ -218,6 +194,12 @@ impl FromStr for TopicMirror {
 /// Skips unknown fields, so that a value from a later release still keeps its topic read-only.
 fn parse(text: &str) -> Option<TopicMirror> {
     let field = |name: &str| text.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    let truncation = |item: &str| {
+        let (partition, rest) = item.split_once(':')?;
+        let (offset, epoch) = rest.split_once(':')?;
+        let (offset, leader_epoch) = (Offset(offset.parse().ok()?), LeaderEpoch(epoch.parse().ok()?));
+        Some((partition.parse().ok()?, Truncation { offset, leader_epoch }))
+    };
     let state = field("state")?;
     Some(TopicMirror {
         name: field("name")?.to_owned(),
@@ -225,22 +207,15 @@ fn parse(text: &str) -> Option<TopicMirror> {
         revision: field("revision")?.parse().ok()?,
         source_topic_id: field("source.topic.id").map(str::parse).transpose().ok()?,
         aligned_at: field("aligned").map(str::parse).transpose().ok()?.map(Timestamp),
-        truncations: parse_positions(field("truncate"), |offset, leader_epoch| Truncation { offset, leader_epoch })?,
+        truncations: field("truncate")
+            .iter()
+            .flat_map(|list| list.split(';'))
+            .map(truncation)
+            .collect::<Option<_>>()?,
         findings: field("findings").map(str::parse).transpose().ok()?.unwrap_or_default(),
         is_orphan: field("orphan").map(str::parse).transpose().ok()?.unwrap_or_default(),
         unfinished: field("unfinished").map(|list| list.split(';').map(str::parse).collect()).transpose().ok()?,
-        resets: parse_positions(field("reset"), |end, leader_epoch| ProducerReset { end, leader_epoch })?,
     })
-}
-
-/// Parses `PARTITION:OFFSET:EPOCH;...`.
-fn parse_positions<T>(list: Option<&str>, make: impl Fn(Offset, LeaderEpoch) -> T) -> Option<SortedMap<i32, T>> {
-    let position = |item: &str| {
-        let (partition, rest) = item.split_once(':')?;
-        let (offset, epoch) = rest.split_once(':')?;
-        Some((partition.parse().ok()?, make(Offset(offset.parse().ok()?), LeaderEpoch(epoch.parse().ok()?))))
-    };
-    list.iter().flat_map(|list| list.split(';')).map(position).collect()
 }
 
 #[cfg(test)]
@@ -257,7 +232,7 @@ mod tests {
         let aligned = TopicMirror { aligned_at: Some(Timestamp(9)), ..TopicMirror::new("dr", TopicState::Mirroring) };
         assert_eq!(aligned.to_string(), "name=dr,state=MIRRORING,revision=1,aligned=9");
         assert_eq!(aligned.to_string().parse(), Ok(aligned));
-        let text = "name=dr,state=STOPPING,revision=4,findings=0:skipped:1:3,orphan=true,unfinished=1;3,reset=0:8:2";
+        let text = "name=dr,state=STOPPING,revision=4,findings=0:skipped:1:3,orphan=true,unfinished=1;3";
         let stopping: TopicMirror = text.parse().unwrap();
         assert_eq!(stopping.to_string(), text);
         assert_eq!([0, 1].map(|partition| stopping.state_of(partition)), [TopicState::Stopped, TopicState::Stopping]);

@@ -87,7 +87,7 @@ structs! {
     MirrorPartitionStatus {
         0: partition, 1: revision, 2: is_settled, 3: destination_offset, 4: source_offset, 5: last_source_offset,
         6: source_age_ms, 7: source_unchanged_ms, 8: lag_ms, 9: open_transactions, 10: fault, 11: stable_offsets,
-        12: has_holes, 13: skipped, 14: unverified, 15: leader_epoch,
+        12: has_holes, 13: skipped, 14: unverified,
     }
     MirrorFault { 0: kind, 1: detail }
     SyncStatus { 0: task, 1: last_success_age_ms, 2: faults, 3: notes, 4: last_round_age_ms }

@@ -1,7 +1,7 @@
 //! What a broker knows about the mirror partitions that it leads, and about the metadata that it copies.
 
 use super::Bounded;
-use crate::types::{LeaderEpoch, Offset, OffsetRange};
+use crate::types::{Offset, OffsetRange};
 
 /// One mirror, as one broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,8 +53,6 @@ pub struct MirrorPartitionStatus {
     pub skipped: Option<OffsetRange>,
     /// Likewise for records that only this cluster has, although compaction may not be the reason.
     pub unverified: Option<OffsetRange>,
-    /// The epoch in which the leader reports this.
-    pub leader_epoch: Option<LeaderEpoch>,
 }
 
 /// Why something is not copied.

@@ -10,7 +10,7 @@
 use crate::{
     Decode, DecodeError, Encode, ErrorCode, Reader, Writer,
     codec::{DecodeProblem, Format},
-    types::{BrokerId, LeaderEpoch, Offset},
+    types::{BrokerId, Offset},
 };
 
 const FORMAT: Format = Format { version: 0, flexible: true };
@@ -49,7 +49,7 @@ macro_rules! fixed_width {
     )*};
 }
 
-fixed_width!(bool, i16, u16, i32, i64, f64, BrokerId, ErrorCode, LeaderEpoch, Offset);
+fixed_width!(bool, i16, u16, i32, i64, f64, BrokerId, ErrorCode, Offset);
 
 impl Value for u8 {
     fn write(&self, writer: &mut Writer) {

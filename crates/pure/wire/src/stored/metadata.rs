@@ -132,6 +132,9 @@ pub struct PartitionRecord {
     /// Milena extension: the replicas that have not been in the ISR since the last unclean election.
     #[field(tag = 20000, ignorable)]
     pub superseded_replicas: Vec<BrokerId>,
+    /// Milena extension: the first leader epoch after a mirror last stopped copying; -1 if none ever did.
+    #[field(tag = 20001, ignorable, default = LeaderEpoch(-1))]
+    pub mirror_stop_epoch: LeaderEpoch,
 }
 
 /// One config of one resource; a null value removes it.
@@ -186,6 +189,9 @@ pub struct PartitionChangeRecord {
     /// The replicas that were eligible and stopped uncleanly, or who led last; null if unchanged.
     #[field(versions = "2+", tag = 7, nullable)]
     pub last_known_elr: Option<Vec<BrokerId>>,
+    /// Milena extension: the first leader epoch after a mirror has stopped copying; -1 if unchanged.
+    #[field(tag = 20001, ignorable, default = LeaderEpoch(-1))]
+    pub mirror_stop_epoch: LeaderEpoch,
 }
 
 /// A broker may not lead. Written before metadata.version 8 only.

@@ -186,6 +186,21 @@ fn a_truncation_starts_the_leader_epoch_that_it_names() {
 }
 
 #[test]
+fn a_partition_keeps_the_epoch_of_a_stop_through_a_canceled_failback_and_the_mirrors_deletion() {
+    let mut world = World::mirroring();
+    assert_eq!(world.partition("t", 0).mirror_stop_epoch, None);
+    for (state, revision) in ["STOPPING", "STOPPING", "STOPPED", "LOG_ALIGNMENT", "STOPPED"].into_iter().zip(2..) {
+        assert_eq!(world.set_mirror("t", &format!("name=dr,state={state},revision={revision}")), OK);
+    }
+    assert_eq!(world.alter_all(vec![of_mirror("dr", &[("bootstrap.servers", None)]), of_topic("t", None)]), [OK, OK]);
+    let partition = world.partition("t", 0);
+    assert_eq!((partition.leader, partition.leader_epoch), (Some(NODE), LeaderEpoch(1)));
+    assert_eq!(partition.mirror_stop_epoch, Some(LeaderEpoch(1)));
+    let record = partition.to_record(Uuid::ZERO, 0, world.controller.image().metadata_version());
+    assert_eq!(record.mirror_stop_epoch, LeaderEpoch(1));
+}
+
+#[test]
 fn only_the_manager_changes_partitions_and_copied_configs_of_a_read_only_topic() {
     let mut world = World::mirroring();
     let change = |changes: Changes<'_>| resource(ResourceType::Topic, "t", changes);
