@@ -18,7 +18,7 @@ use protocol::{
     backoff::ExponentialBackoff,
     bugs,
     status::{MirrorFault, MirrorFaultKind},
-    types::{Monotonic, Offset, OffsetRange, Timestamp},
+    types::{Monotonic, Offset, OffsetRange},
 };
 
 use crate::repair::is_compacted;
@@ -68,8 +68,6 @@ pub struct Local {
     pub first_open: Option<Offset>,
     /// `delete.retention.ms`, if the topic is compacted.
     pub tombstone_retention: Option<Duration>,
-    /// Tombstones with a later timestamp are too young to have expired.
-    pub tombstone_horizon: Timestamp,
     /// The time since the last append.
     pub idle: Duration,
 }

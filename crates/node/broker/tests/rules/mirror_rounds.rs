@@ -12,7 +12,7 @@ use protocol::{
         },
         create_acls::{AclCreation, CreateAclsRequest},
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
-        create_topics::{CreatableTopic, CreateTopicsRequest},
+        create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup},
         find_coordinator::FindCoordinatorRequest,
@@ -20,6 +20,7 @@ use protocol::{
         offset_fetch::OffsetFetchRequest,
         update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
+    records::{BatchBuilder, Compression},
     sorted::SortedSet,
     status::{MirrorFaultKind, MirrorPartitionStatus, RepairState, SyncStatus, SyncTask},
     types::Offset,
@@ -62,7 +63,19 @@ fn with_source(nodes: i32, here: &[(&'static str, &'static str)], there: &[(&'st
 }
 
 fn create(cluster: &mut Cluster, name: &'static str) {
-    let topic = CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    create_with(cluster, name, &[]);
+}
+
+fn create_with(cluster: &mut Cluster, name: &'static str, configs: &[(&'static str, &'static str)]) {
+    let configs =
+        configs.iter().map(|&(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        configs: configs.collect(),
+        ..Default::default()
+    };
     let created = cluster.ask(0, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
 }
@@ -410,6 +423,35 @@ fn a_divergence_survives_a_restart_although_the_source_has_deleted_the_evidence(
         .until("the divergence", |cluster| fault(cluster) == Some(MirrorFaultKind::Diverged { offset: Offset::ZERO }));
     cluster.pass(20_000);
     assert!(has_finding(&cluster) && has_copied(&cluster, 1));
+}
+
+fn produce_keyed(cluster: &mut Cluster, key: &str, value: Option<&str>) {
+    let mut records = BatchBuilder::new(Compression::NONE);
+    records.append(cluster.now.wall, Some(key.as_bytes()), value.map(str::as_bytes), &[]);
+    let produced = cluster.ask(0, 9, &produce_request(-1, &[("c", 0, records.build())]));
+    assert_eq!(only_produced(produced).error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn nothing_is_copied_after_unverified_records_until_the_finding_is_stored() {
+    let mut cluster = with_source(1, &[], &[("log.cleaner.backoff.ms", "100")]);
+    let compacted =
+        [("cleanup.policy", "compact"), ("internal.segment.bytes", "1"), ("min.cleanable.dirty.ratio", "0")];
+    create_with(&mut cluster, "c", &compacted[..1]);
+    produce_keyed(&mut cluster, "lost", None);
+    let source = &mut cluster.source().cluster;
+    create_with(source, "c", &compacted);
+    ["a", "a", "b", "c"].into_iter().for_each(|key| produce_keyed(source, key, Some("value")));
+    cluster.pass(20_000);
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "c");
+    cluster.source().is_reachable = false;
+    for state in ["name=dr,state=LOG_ALIGNMENT,revision=1", "name=dr,state=MIRRORING,revision=2"] {
+        configure(&mut cluster, 2, "c", &[("milena.mirror", state)]);
+    }
+    cluster.source().is_reachable = true;
+    cluster.until("the copy", |cluster| has_copied(cluster, 4));
+    let findings = TopicMirror::of_topic(&cluster.node(0).image(), "c").unwrap().findings;
+    assert_eq!(findings.to_string(), "0:unverified:0:1");
 }
 
 #[test]

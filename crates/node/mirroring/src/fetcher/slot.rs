@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use metadata::mirror::{FindingKind, TopicState};
+use metadata::{
+    gate::MilenaVersion,
+    mirror::{FindingKind, TopicState},
+};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     status::{MirrorFault, MirrorFaultKind},
@@ -28,6 +31,9 @@ const RETRY_MS: u64 = 100;
 
 /// The same after a reported fault.
 const SLOW_RETRY_MS: u64 = 500;
+
+/// When a comparison is repeated whose finding has not been recorded.
+const RECORDING_MS: u64 = 15_000;
 
 /// What the source of a stopped topic has done since the stop.
 #[derive(Debug, Default)]
@@ -184,6 +190,9 @@ impl Slot {
             Need::Refresh => self.append(&self.copier.refresh(), context),
             _ => {}
         }
+        if let Some(offsets) = self.copier.take_unverified() {
+            self.note_unverified(offsets, context);
+        }
         if self.copier.fetch_offset().is_none() {
             self.leave_session();
         } else {
@@ -192,12 +201,21 @@ impl Slot {
         if self.term.mirror.state == TopicState::Stopped {
             self.watch_source(roles, now);
         }
-        if let Some(offsets) = self.copier.take_unverified() {
-            self.unverified = Some(offsets).filter(|found| self.recorded(FindingKind::Unverified) != Some(found));
-        }
         self.notice_repair(context);
         self.publish(context);
         self.need(now)
+    }
+
+    /// The next append would hide the finding from later leaders, so copying waits for the revision that records it.
+    fn note_unverified(&mut self, offsets: OffsetRange, context: &Context<'_>) {
+        let is_recorded = self.recorded(FindingKind::Unverified).is_some_and(|known| known.end == offsets.end);
+        self.unverified = (!is_recorded).then_some(offsets);
+        let image = context.replicas.metadata_cache.image();
+        let is_upgraded = MilenaVersion::LATEST.lacked_by(&image, image.cluster.controllers.keys().copied()).is_empty();
+        // A full list already shows that the topic needs an operator.
+        if !is_recorded && is_upgraded && !self.term.mirror.findings.is_full() {
+            self.copier.postpone(None, context.now.mono.plus_ms(RECORDING_MS));
+        }
     }
 
     /// The source's records fit into a hole only while the comparison holds. Without a fault, it is about to.

@@ -9,7 +9,7 @@ use metadata::mirror::{TopicMirror, TopicState};
 use protocol::{
     ErrorCode,
     status::{MirrorFault, MirrorFaultKind},
-    types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
+    types::{LeaderEpoch, Monotonic, Now, Offset, OffsetRange},
 };
 use replication::mirror::{Append, Local};
 use server_common::LockTimeout;
@@ -98,7 +98,6 @@ impl OpenPartition {
             high_watermark: self.role.high_watermark(),
             first_open: log.producers().open_transactions().next().map(|(start, _)| start),
             tombstone_retention: config.compact.then(|| millis(config.delete_retention_ms)),
-            tombstone_horizon: Timestamp(now.wall.0.saturating_sub(config.delete_retention_ms)),
             idle: millis(log.last_append_time().map_or(0, |at| now.wall.0.saturating_sub(at.0))),
         }
     }

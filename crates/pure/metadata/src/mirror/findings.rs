@@ -54,6 +54,11 @@ impl Findings {
     }
 
     #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.0.len() >= FINDINGS_MAX
+    }
+
+    #[must_use]
     pub fn get(&self, kind: FindingKind, partition: i32) -> Option<&OffsetRange> {
         self.0.get(&(kind, partition))
     }

@@ -5,7 +5,8 @@
 //! without copying, so a new leader comes to the same result.
 //!
 //! A tombstone also disappears once it has expired, and takes its key's records along. Where that may have happened,
-//! a missing successor is only a suspicion, which is reported but stops nothing.
+//! a missing successor is only a suspicion, which is reported but stops nothing. So is every record that the scan
+//! cannot check: the source's lack of a record goes unreported only if a successor was seen.
 
 use protocol::{
     records::{ControlRecordType, Record, RecordBatch},
@@ -15,7 +16,7 @@ use protocol::{
 };
 
 use super::{
-    Batches, Local, LocalLog,
+    Batches, LocalLog,
     compare::{MAX_DECOMPRESSED_BYTES, parse},
     fault,
 };
@@ -24,15 +25,15 @@ use crate::repair::is_compacted;
 /// The scan may have to read everything that the mirror lacks.
 pub(super) const PROBE_BYTES: usize = 1 << 20;
 
-/// One key without a successor is proof, so a sample is enough.
-const MAX_KEYS: usize = 1024;
+/// One key without a successor is proof, so a sample can find a loss, although it cannot rule one out.
+const MAX_KEYS: usize = 4096;
 const MAX_KEY_BYTES: usize = 1024;
 
 /// What it means if a key has no successor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Evidence {
     Proof,
-    /// Its last record is a tombstone that should not have expired, but timestamps can be wrong.
+    /// Its last record is a tombstone, which may have expired.
     Suspicion,
 }
 
@@ -47,51 +48,54 @@ pub(super) struct SuccessorScan {
     /// The logs are known to match up to here.
     matches_to: Offset,
     missing: OffsetRange,
+    /// Whether successors for all `keys` would explain everything that is missing.
+    is_complete: bool,
     /// Whether compaction has removed any of the scanned records. One of them may have been an expired tombstone.
     pub(super) has_gaps: bool,
 }
 
 impl SuccessorScan {
-    /// The source has none of the local records from `from` on. `None` if none of them needs a successor.
+    /// The source has none of the local records at `missing`, of which those from `from` on are read. `None` if none
+    /// of them needs a successor.
     pub(super) fn new(
+        missing: OffsetRange,
         from: Offset,
-        local: &Local,
         matches_to: Offset,
         log: &dyn LocalLog,
     ) -> Result<Option<Self>, MirrorFault> {
-        let (mut keys, mut offset) = (Keys::new(), from);
+        let (mut keys, mut offset, mut is_complete) = (Keys::new(), from, from == missing.start);
         // By producer. Aborted records disappear without a successor, so these count only once they are committed.
         let mut uncommitted = SortedMap::<_, Keys>::new();
-        while offset < local.end
+        while offset < missing.end
             && let Some(bytes) = log.batch_from(offset)?
         {
             let batch = parse(&bytes)?;
             for_each_keyed(&batch, |key, record| {
                 if batch.attributes.is_control() {
-                    let ended = uncommitted.remove(&batch.producer_id).unwrap_or_default();
+                    let ended = uncommitted.remove(&batch.producer_id);
+                    // The source may have lost only the marker, and ended the transaction differently.
+                    is_complete &= ended.is_some();
                     if ControlRecordType::from_key(key) == Some(ControlRecordType::Commit) {
-                        keys.extend(ended.into_iter().take(MAX_KEYS.saturating_sub(keys.len())));
+                        for (key, evidence) in ended.into_iter().flatten() {
+                            is_complete &= try_insert(&mut keys, &key, evidence);
+                        }
                     }
                     return;
                 }
                 if record.value.is_none() {
-                    uncommitted.values_mut().chain([&mut keys]).for_each(|keys| _ = keys.remove(key));
+                    let earlier = uncommitted.values_mut().chain([&mut keys]).filter_map(|keys| keys.get_mut(key));
+                    earlier.for_each(|evidence| *evidence = Evidence::Suspicion);
                 }
-                let evidence = match record.value {
-                    Some(_) => Evidence::Proof,
-                    None if record.timestamp > local.tombstone_horizon => Evidence::Suspicion,
-                    None => return,
-                };
+                let evidence = if record.value.is_some() { Evidence::Proof } else { Evidence::Suspicion };
                 let is_transactional = batch.attributes.is_transactional();
                 let keys = if is_transactional { uncommitted.entry(batch.producer_id).or_default() } else { &mut keys };
-                if record.offset >= from && keys.len() < MAX_KEYS && key.len() <= MAX_KEY_BYTES {
-                    keys.insert(key.to_vec(), evidence);
-                }
+                is_complete &= record.offset < from || try_insert(keys, key, evidence);
             })?;
             offset = batch.next_offset();
         }
-        let (cursor, missing) = (local.end, from..local.end);
-        Ok((!keys.is_empty()).then_some(Self { keys, cursor, matches_to, missing, has_gaps: false }))
+        is_complete &= uncommitted.is_empty();
+        let scan = Self { keys, cursor: missing.end, matches_to, missing, is_complete, has_gaps: false };
+        Ok(scan.unexplained().map(|_| scan))
     }
 
     /// Whether an interrupted scan can take the place of a `new` one.
@@ -117,10 +121,19 @@ impl SuccessorScan {
         has_proof.then(|| fault(MirrorFaultKind::Diverged { offset }, detail))
     }
 
-    /// The offsets among which some record has no successor, if any has none.
+    /// The offsets among which some record may have no successor.
     pub(super) fn unexplained(&self) -> Option<OffsetRange> {
-        (!self.keys.is_empty()).then(|| self.missing.clone())
+        (!self.keys.is_empty() || !self.is_complete).then(|| self.missing.clone())
     }
+}
+
+/// Returns false if the key does not fit.
+fn try_insert(keys: &mut Keys, key: &[u8], evidence: Evidence) -> bool {
+    let fits = key.len() <= MAX_KEY_BYTES && (keys.len() < MAX_KEYS || keys.contains_key(key));
+    if fits {
+        keys.insert(key.to_vec(), evidence);
+    }
+    fits
 }
 
 fn for_each_keyed(batch: &RecordBatch<'_>, mut visit: impl FnMut(&[u8], &Record<'_>)) -> Result<(), MirrorFault> {

@@ -550,11 +550,39 @@ fn a_loss_is_found_although_the_keys_of_the_last_batches_have_successors() {
 }
 
 #[test]
-fn a_young_tombstone_that_the_source_lacks_is_a_suspicion() {
-    for (horizon, expected) in [(-1, Some(Offset(1)..Offset(2))), (0, None)] {
-        let mut world = World::new(Mode::Copy, keyed(&[(1, false), (1, true)], |_| true), replaced(1)).compacted();
-        world.local.tombstone_horizon = Timestamp(horizon);
-        assert_eq!((world.run(), world.copier.take_unverified()), (None, expected));
+fn a_loss_is_found_far_from_the_end_and_before_a_local_gap() {
+    let ours = Vec::from_iter([(1, false), (3, false)].into_iter().chain([(2, false); 1000]));
+    World::new(Mode::Copy, keyed(&ours, |offset| offset != 990), replaced(1001)).compacted().fails(diverged(1));
+}
+
+/// Whether the copy continues with a finding, if the source lacks all records but the first, and then has key 2.
+fn is_unverified(ours: Log) -> bool {
+    let end = ours.end;
+    let mut world = World::new(Mode::Copy, ours, replaced(end.0 as usize - 1)).compacted();
+    assert_eq!(world.run(), None);
+    world.copier.take_unverified().inspect(|offsets| assert_eq!(*offsets, Offset(1)..end)).is_some()
+}
+
+#[test]
+fn missing_records_are_reported_unless_all_their_successors_were_seen() {
+    let with = |rest: &[(u8, bool)]| keyed(&[&[(1, false)], rest].concat(), |_| true);
+    assert!(!is_unverified(with(&vec![(2, false); compare::SAMPLE_BATCHES])));
+    assert!(is_unverified(with(&vec![(2, false); compare::SAMPLE_BATCHES + 1])), "too many batches");
+    assert!(!is_unverified(with(&[(2, true)])));
+    assert!(is_unverified(with(&[(1, true)])), "a tombstone");
+
+    let mut long_key = BatchBuilder::new(Compression::NONE).base_offset(Offset(1));
+    long_key.append(Timestamp(0), Some(&[0; 2000]), Some(b"value"), &[]);
+    let mut ours = with(&[(2, false)]);
+    ours.batches[1] = long_key.build();
+    assert!(is_unverified(ours), "a long key");
+
+    let transaction = with_transaction(with(&[(2, false); 2]), 1, 2, ControlRecordType::Commit);
+    assert!(!is_unverified(transaction.clone()));
+    for (removed, what) in [(1, "only a marker"), (2, "an open transaction")] {
+        let mut ours = transaction.clone();
+        ours.batches.remove(removed);
+        assert!(is_unverified(ours), "{what}");
     }
 }
 
