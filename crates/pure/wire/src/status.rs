@@ -36,6 +36,9 @@ pub use storage::{RemoteStorageFailure, StorageStatus, UnreadableRecords, Untrac
 
 use crate::types::BrokerId;
 
+/// Replaces a topic's name, or text that may contain one, if ACLs hide that topic from the reader.
+pub const HIDDEN: &str = "(hidden: requires Describe on the cluster)";
+
 /// A set of parts of a [`NodeStatus`]. A node computes only those that are requested, and ignores unknown bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sections(pub i32);

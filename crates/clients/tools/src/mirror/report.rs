@@ -13,7 +13,7 @@ use metadata::mirror::{
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
-    status::{Impact, MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncStatus},
+    status::{HIDDEN, Impact, MirrorFault, MirrorFaultKind, MirrorPartitionStatus, MirrorStatus, Sections, SyncStatus},
     types::{BrokerId, LeaderEpoch, Offset, Uuid},
 };
 use tools_common::{Error, List, Operation, RequiredAcl, Resource, ResultExt as _, human};
@@ -336,6 +336,9 @@ pub(super) async fn memberships(
         let membership = match entries {
             Ok(entries) => Ok(entries.first().and_then(|entry| entry.value.as_ref()?.parse().ok())),
             Err(refusal) if refusal.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Ok(None),
+            Err(refusal) if name == HIDDEN => {
+                Err(Error::from(refusal).requires([RequiredAcl::cluster(Operation::Describe)]))
+            }
             Err(refusal) => Err(Error::from(refusal)
                 .about(Resource::topic(&*name))
                 .requires([RequiredAcl::topic(Operation::DescribeConfigs, &name)])),

@@ -31,6 +31,7 @@ use server_common::{EncodedList, Reply, RequestContext, ResponseBudget};
 
 use crate::node::Node;
 
+mod redaction;
 mod status;
 
 pub(crate) fn handle(
@@ -62,7 +63,8 @@ pub(crate) fn handle(
             Err((ErrorCode::INVALID_REQUEST, ResponseBudget::EXHAUSTED_MESSAGE))
         };
         match entries {
-            Ok(entries) => {
+            Ok(mut entries) => {
+                entries.iter_mut().for_each(|entry| redaction::redact_config(entry, cx));
                 let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
                 result.may_be_stale = !*is_current;

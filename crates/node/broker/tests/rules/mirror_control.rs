@@ -144,6 +144,47 @@ fn cluster_action_suffices_for_the_manager_but_only_at_the_controller() {
 }
 
 #[test]
+fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
+    const DESCRIBE: i8 = 8;
+    const DESCRIBE_CONFIGS: i8 = 10;
+    let mut node = TestNode::with(&[AUTHORIZER, ("super.users", "User:root")]);
+    node.log_in("root");
+    create_mirror(&mut node, &[("topics.include", "orders,bills"), ("topics.released", "orders,bills")]);
+    for topic in ["orders", "bills"] {
+        let created = directly(&mut node, "root", |node| node.ask(7, &new_topic(topic, MIRRORING)));
+        assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
+    }
+    let creations = vec![
+        acl("ann", WHOLE, DESCRIBE_CONFIGS),
+        AclCreation { resource_name: "orders".into(), resource_pattern_type: 3, ..acl("ann", TOPIC, DESCRIBE) },
+        acl("admin", WHOLE, DESCRIBE_CONFIGS),
+        acl("admin", WHOLE, ALTER),
+    ];
+    node.ask(3, &CreateAclsRequest { creations });
+    // A test node runs a mirror's workers only if it starts with one.
+    let mut node = node.kill();
+    (0..30).for_each(|_| node.pass_ms(1000));
+    let resources = ["", "1"].map(|name| DescribeConfigsResource {
+        resource_type: WHOLE,
+        resource_name: name.into(),
+        configuration_keys: None,
+    });
+    let configs =
+        DescribeConfigsRequest { resources: resources.to_vec(), include_synonyms: true, ..Default::default() };
+    for (user, sees_bills) in [("admin", true), ("ann", false)] {
+        node.log_in(user);
+        let result = node.ask(4, &StatusReport::request(BrokerId(1), Sections::MIRRORS)).results.remove(0);
+        let mirrors = StatusReport::from_result(BrokerId(1), Sections::MIRRORS, &result).unwrap().node.mirrors.unwrap();
+        assert_eq!(mirrors[0].topics.len(), 2, "a hidden topic still counts");
+        let status = format!("{mirrors:?}");
+        let count = |name| status.matches(name).count();
+        // Each is also among the omissions, because its partial stop has not finished.
+        assert!(count("orders") > 1 && count("bills") == if sees_bills { count("orders") } else { 0 }, "{status}");
+        assert_eq!(format!("{:?}", node.ask(4, &configs)).contains("bills"), sees_bills, "{user}");
+    }
+}
+
+#[test]
 fn a_trial_tries_each_server_and_ends_before_a_client_gives_up() {
     let node = TestNode::new();
     let mut asked = node.start(1, &set(WHOLE, "", &[("bootstrap.servers", "a:1,b:1,c:1,d:1,e:1,f:1,g:1")]));

@@ -16,9 +16,8 @@ use protocol::{
 };
 use server_common::{RequestContext, Usage};
 
+use super::redaction;
 use crate::node::Node;
-
-mod redaction;
 
 /// The most clients, quotas or uncompacted logs in a status.
 const ROWS_MAX: usize = 5000;

@@ -1,18 +1,32 @@
-//! Removes from a status the topics that ACLs hide from its reader.
+//! Removes from a response the names of the topics that ACLs hide from its reader.
 
-use metadata::authorizer::{Operation, Resource};
+use metadata::{
+    authorizer::{Operation, Resource},
+    config::describe::Entry,
+    mirror::{keys, split_config_name},
+};
 use protocol::{
-    status::{FailedOperation, NodeStatus, StatusReport},
+    status::{FailedOperation, HIDDEN, MirrorStatus, NodeStatus, StatusReport, SyncTask},
     types::TopicPartition,
 };
 use server_common::RequestContext;
 
-/// Replaces free text that may name any topic.
-const HIDDEN: &str = "(hidden: requires Describe on the cluster)";
+/// Either permission reveals all topics anyway: through DescribeLogDirs, or through the metadata log.
+fn sees_all_topics(cx: &RequestContext<'_>) -> bool {
+    [Operation::Describe, Operation::ClusterAction].into_iter().any(|it| cx.is_authorized(it, Resource::CLUSTER))
+}
+
+/// Hides a mirror's topic patterns, which are often plain names.
+pub(super) fn redact_config(entry: &mut Entry, cx: &RequestContext<'_>) {
+    let patterns = [keys::TOPICS_INCLUDE, keys::TOPICS_EXCLUDE, keys::TOPICS_RELEASED];
+    if split_config_name(&entry.name).is_some_and(|(_, key)| patterns.contains(&key)) && !sees_all_topics(cx) {
+        (entry.value, entry.is_sensitive) = (None, true);
+        entry.synonyms.iter_mut().for_each(|synonym| synonym.value = None);
+    }
+}
 
 pub(super) fn redact(report: &mut StatusReport, cx: &RequestContext<'_>) {
-    // Either permission reveals all topics anyway: through DescribeLogDirs, or through the metadata log.
-    if [Operation::Describe, Operation::ClusterAction].into_iter().any(|it| cx.is_authorized(it, Resource::CLUSTER)) {
+    if sees_all_topics(cx) {
         return;
     }
     for status in std::iter::once(&mut report.node).chain(&mut report.relayed) {
@@ -33,8 +47,7 @@ fn redact_node(status: &mut NodeStatus, cx: &RequestContext<'_>) {
         dead_letter_faults,
         storage,
         set_aside,
-        // Another cluster relies on a complete list of the topics that are mirrored here.
-        mirrors: _,
+        mirrors,
         node_id: _,
         certificates: _,
         key_stores: _,
@@ -78,4 +91,28 @@ fn redact_node(status: &mut NodeStatus, cx: &RequestContext<'_>) {
         }
     }
     set_aside.iter_mut().for_each(|files| files.items.retain(|file| has_visible_topic(&file.partition)));
+    mirrors.iter_mut().flatten().for_each(|mirror| redact_mirror(mirror, cx));
+}
+
+/// Hidden topics and omissions stay in the lists without their names, or a failing mirror would look healthy.
+fn redact_mirror(mirror: &mut MirrorStatus, cx: &RequestContext<'_>) {
+    let is_visible = |name: &str| cx.is_authorized(Operation::Describe, Resource::topic(name));
+    for topic in mirror.topics.iter_mut().filter(|it| !is_visible(&it.topic)) {
+        topic.topic = HIDDEN.to_owned();
+        let faults = topic.partitions.iter_mut().filter_map(|partition| partition.fault.as_mut());
+        faults.for_each(|fault| fault.detail = HIDDEN.to_owned());
+    }
+    // The order would tell how a hidden name begins.
+    mirror.topics.sort_by(|one, other| one.topic.cmp(&other.topic));
+    for sync in &mut mirror.syncs {
+        for omission in std::iter::once(&mut sync.faults).chain(&mut sync.notes).flat_map(|list| &mut list.items) {
+            let group = omission.resource.as_ref().filter(|_| sync.task == SyncTask::Offsets);
+            let group = group.filter(|name| Some(*name) != omission.topic.as_ref());
+            let is_shown = omission.topic.as_ref().is_some_and(|topic| is_visible(topic))
+                && group.is_none_or(|group| cx.is_authorized(Operation::Describe, Resource::group(group)));
+            if !is_shown {
+                (omission.resource, omission.topic, omission.fault.detail) = (None, None, HIDDEN.to_owned());
+            }
+        }
+    }
 }
