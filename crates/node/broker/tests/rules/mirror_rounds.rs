@@ -219,6 +219,29 @@ fn offsets_are_copied_with_the_request_versions_of_kafka_2_1() {
     cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Offsets, MirrorFaultKind::Unreachable));
 }
 
+#[test]
+fn the_warning_that_offsets_are_ahead_survives_a_restart_without_the_source() {
+    let mut cluster = with_source(1, &[], &[]);
+    commit(&mut cluster.source().cluster, "job", 2);
+    create(&mut cluster.source().cluster, "out");
+    create(&mut cluster, "out");
+    cluster.source().cluster.ask(0, 9, &produce_request(-1, &[("out", 0, batch(&["result"]))]));
+    cluster.ask(0, 9, &produce_request(-1, &[("out", 0, batch(&["diverged"]))]));
+    create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t,out");
+    configure(&mut cluster, 2, "out", &[("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")]);
+    let warns = |cluster: &Cluster| {
+        let sync = status(cluster, 0, SyncTask::Offsets);
+        sync.is_some_and(|sync| sync.omissions().any(|it| it.fault.kind == MirrorFaultKind::Unverified))
+    };
+    cluster.until("the warning", warns);
+    await_offsets(&mut cluster);
+    assert_eq!(committed(&mut cluster, "job"), Some(2));
+    cluster.source().is_reachable = false;
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("the warning after a restart", warns);
+}
+
 fn set_share_start(cluster: &mut Cluster, offset: i64) {
     let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: Offset(offset) }];
     let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];

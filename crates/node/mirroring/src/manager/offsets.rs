@@ -17,7 +17,7 @@ use coordinator::group::{Copies, Response};
 use metadata::mirror::{Phase, TopicState};
 use protocol::{
     ErrorCode,
-    status::{MirrorFault, SyncTask},
+    status::{MirrorFault, MirrorFaultKind, SyncTask},
     types::Monotonic,
 };
 use server_common::PendingResult;
@@ -30,8 +30,9 @@ use self::{
     writer::{SharesWritten, Writer},
 };
 use super::{
-    MirrorContext,
+    MirrorContext, fault,
     leaders::LeaderPoll,
+    omission,
     rounds::{Round, Scope},
 };
 
@@ -80,6 +81,12 @@ impl Round for OffsetsRound {
 
     fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope) -> Poll<Result<(), MirrorFault>> {
         let result = ready!(self.advance(cx, scope));
+        // A forced stop needs this warning most when there is no source to compare with.
+        if self.copies.may_be_ahead && !matches!(self.stage, Stage::Writing(_)) {
+            let detail = "committed offsets may be ahead of a topic that had failed or was missing here; after a \
+                          forced stop, reset the jobs that write to topics with lag";
+            scope.omissions.push(omission(fault(MirrorFaultKind::Unverified, detail)));
+        }
         self.restart();
         Poll::Ready(result)
     }
@@ -91,20 +98,19 @@ impl OffsetsRound {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Start => {
-                    let topics = mirroring_topics(cx, scope);
-                    if scope.mirror.groups_include.is_empty()
-                        || topics.is_empty() && scope.mirror.phase != Phase::Active
-                    {
+                    // The copies in paused topics may be ahead too.
+                    let topics = topics_in(cx, scope, &[TopicState::Mirroring, TopicState::Paused]);
+                    if is_idle(scope, &topics) {
                         *self = Self::default();
                         return scope.idle();
                     }
-                    self.shares.retain(&topics);
                     Stage::ListingCopies(cx.coordinators.groups.mirrored_offsets(&topics, cx.now))
                 }
                 Stage::ListingCopies(pending) => {
                     while let Some(last) = pending.last_mut() {
                         match ready!(last.poll(cx.channel.waker)) {
-                            Ok(Response::MirroredOffsets(Ok(Copies { offsets, idle_shares }))) => {
+                            Ok(Response::MirroredOffsets(Ok(Copies { offsets, idle_shares, may_be_ahead }))) => {
+                                self.copies.may_be_ahead |= may_be_ahead;
                                 self.copies.offsets.extend(offsets);
                                 self.copies.idle_shares.extend(idle_shares);
                             }
@@ -113,6 +119,14 @@ impl OffsetsRound {
                         }
                         pending.pop();
                     }
+                    let topics = topics_in(cx, scope, &[TopicState::Mirroring]);
+                    if is_idle(scope, &topics) {
+                        *self = Self { copies: std::mem::take(&mut self.copies), ..Self::default() };
+                        return scope.idle();
+                    }
+                    self.shares.retain(&topics);
+                    self.copies.offsets.retain(|(_, topic, _)| topics.binary_search(topic).is_ok());
+                    self.copies.idle_shares.retain(|(_, topic)| topics.binary_search(topic).is_ok());
                     let copied = self.copies.offsets.iter().map(|(group, ..)| (Arc::clone(group), false));
                     let known = copied.chain(self.shares.groups().map(|group| (group, true))).collect();
                     Stage::Reading(GroupReader::new(cx, scope, known))
@@ -145,7 +159,7 @@ impl OffsetsRound {
                         leaders.get_or_insert_with(|| LeaderPoll::send(cx, checkpoint.ends.keys().map(|it| &**it)));
                     ready!(poll.poll(cx));
                     let positions = Positions::of(cx, &scope.mirror, poll, checkpoint.read_at);
-                    let decision = self.checkpoints.decide(&scope.mirror, checkpoint, &positions, now);
+                    let decision = self.checkpoints.decide(&scope.mirror, checkpoint, &positions, &self.copies, now);
                     *attempt += 1;
                     if let Some(pause_ms) = PAUSES_MS.get(*attempt).filter(|_| decision.is_waiting) {
                         (*due, *leaders) = (now.plus_ms(*pause_ms), None);
@@ -162,7 +176,12 @@ impl OffsetsRound {
     }
 }
 
-fn mirroring_topics(cx: &MirrorContext<'_>, scope: &Scope) -> Vec<Arc<str>> {
+fn is_idle(scope: &Scope, topics: &[Arc<str>]) -> bool {
+    scope.mirror.groups_include.is_empty() || topics.is_empty() && scope.mirror.phase != Phase::Active
+}
+
+/// Sorted.
+fn topics_in(cx: &MirrorContext<'_>, scope: &Scope, states: &[TopicState]) -> Vec<Arc<str>> {
     let members = cx.members(&scope.mirror).into_iter();
-    members.filter(|(_, member)| member.state == TopicState::Mirroring).map(|(name, _)| name).collect()
+    members.filter(|(_, member)| states.contains(&member.state)).map(|(name, _)| name).collect()
 }

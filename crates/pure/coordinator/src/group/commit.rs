@@ -149,6 +149,7 @@ impl GroupCoordinator {
             expires: retention_ms.map(|retention_ms| Timestamp(now.wall.0.saturating_add(retention_ms))),
             topic_id,
             is_mirrored: false,
+            may_be_ahead: false,
         })
     }
 

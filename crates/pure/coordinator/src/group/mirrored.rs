@@ -39,6 +39,9 @@ pub struct MirroredOffset {
     pub offset: Option<Offset>,
     /// This cluster has everything that the group's application had written when it was at this offset.
     pub safe: Offset,
+    /// Whether that promise has exceptions, because the mirror has not waited for some topic. This is stored with the
+    /// copy, so that the warning survives a failover. `None` keeps what is stored.
+    pub may_be_ahead: Option<bool>,
     /// What was committed with `safe`.
     pub metadata: Box<str>,
     /// The topic's ID here.
@@ -100,6 +103,8 @@ pub struct Copies {
     pub offsets: Vec<OffsetKey>,
     /// The share groups without members, each with a topic in which it has start offsets. These may be copies.
     pub idle_shares: Vec<(Arc<str>, Arc<str>)>,
+    /// Whether any copy was stored with [`MirroredOffset::may_be_ahead`].
+    pub may_be_ahead: bool,
 }
 
 /// The source's offset when it was last compared with ours.
@@ -116,15 +121,21 @@ impl GroupCoordinator {
     /// Lists the copies in `topics`, so that a mirror can find those that the source has deleted.
     pub(super) fn mirrored_offsets(&self, token: Token, topics: &[Arc<str>]) -> Outcome {
         let copies = topics.iter().flat_map(|topic| self.state.offsets.of_topic(topic)).filter(|it| it.3.is_mirrored);
-        let keys = copies.map(|(group, topic, partition, _)| (Arc::clone(group), Arc::clone(topic), partition));
-        let metadata = self.metadata.now();
-        let shares = topics.iter().flat_map(|topic| {
-            let groups = metadata.topic_id(topic).into_iter().flat_map(|id| self.state.share_groups_of(id));
-            let idle =
-                groups.filter(|id| matches!(self.find(id), Found::Later(LaterGroup::Share(it)) if it.is_empty()));
-            idle.map(|id| (Arc::clone(id), Arc::clone(topic)))
-        });
-        let copies = Copies { offsets: keys.collect(), idle_shares: shares.collect() };
+        let copies = copies.collect::<Vec<_>>();
+        let mut may_be_ahead = copies.iter().any(|it| it.3.may_be_ahead);
+        let keys =
+            copies.into_iter().map(|(group, topic, partition, _)| (Arc::clone(group), Arc::clone(topic), partition));
+        let (metadata, mut idle_shares) = (self.metadata.now(), Vec::new());
+        for (topic, topic_id) in topics.iter().filter_map(|topic| Some((topic, metadata.topic_id(topic)?))) {
+            for id in self.state.share_groups_of(topic_id) {
+                let Found::Later(LaterGroup::Share(group)) = self.find(id) else { continue };
+                idle_shares.extend(group.is_empty().then(|| (Arc::clone(id), Arc::clone(topic))));
+                let mut origins =
+                    group.tracked.iter().flat_map(|it| it.origins.range((topic_id, 0)..=(topic_id, i32::MAX)));
+                may_be_ahead |= origins.any(|(_, origin)| origin.may_be_ahead);
+            }
+        }
+        let copies = Copies { offsets: keys.collect(), idle_shares, may_be_ahead };
         Outcome::answer(token, Response::MirroredOffsets(Ok(copies)))
     }
 
@@ -169,10 +180,12 @@ impl GroupCoordinator {
         let previous = self.soft.source_offsets.get(group).and_then(|offsets| offsets.get(&key)).copied();
         let changed_from = previous.filter(|previous| *previous != current);
         let is_outdated = |stored: &CommittedOffset| source.replaces_before.is_some_and(|at| stored.committed < at);
+        let may_be_ahead = source.may_be_ahead.unwrap_or(stored.is_some_and(|stored| stored.may_be_ahead));
         let copy = match stored {
-            Some(stored) if stored.is_mirrored => source
-                .after(Some(stored.offset))
-                .filter(|copy| *copy != stored.offset || *copy == source.safe && stored.metadata != source.metadata),
+            Some(stored) if stored.is_mirrored => source.after(Some(stored.offset)).filter(|copy| {
+                (*copy, may_be_ahead) != (stored.offset, stored.may_be_ahead)
+                    || *copy == source.safe && stored.metadata != source.metadata
+            }),
             Some(stored) if !is_outdated(stored) && group.starts_with(TABLE_GROUPS) => return Ok(()),
             Some(stored) if !is_outdated(stored) => changed_from.and_then(|previous| {
                 let went_back = offset < previous.offset && offset < stored.offset;
@@ -183,7 +196,7 @@ impl GroupCoordinator {
         if let Some(copy) = copy {
             let kept = stored.filter(|stored| stored.offset == copy && copy != source.safe);
             let metadata = kept.map_or(&source.metadata, |stored| &stored.metadata);
-            outcome.records.push(self.copy_record(now, source, copy, metadata)?);
+            outcome.records.push(self.copy_record(now, source, copy, metadata, may_be_ahead)?);
         }
         let stays_behind = copy.is_none() && is_behind && stored.is_some_and(|stored| !stored.is_mirrored);
         // A change that is not safe yet has to count in a later round.
@@ -199,6 +212,7 @@ impl GroupCoordinator {
         source: &MirroredOffset,
         offset: Offset,
         metadata: &str,
+        may_be_ahead: bool,
     ) -> Result<Record, NotMirrored> {
         let MirroredOffset { group, topic, partition, .. } = source;
         if self.state.offsets.is_pending(group, topic, *partition) {
@@ -215,6 +229,7 @@ impl GroupCoordinator {
             expires: None,
             topic_id: source.topic_id,
             is_mirrored: true,
+            may_be_ahead,
         };
         Ok(records::offset_commit(group, topic, *partition, &copy))
     }

@@ -35,6 +35,8 @@ pub(super) struct CommittedOffset {
     pub topic_id: Uuid,
     /// Whether a mirror copied it, as opposed to a client that committed it here.
     pub is_mirrored: bool,
+    /// See [`MirroredOffset::may_be_ahead`](super::MirroredOffset::may_be_ahead).
+    pub may_be_ahead: bool,
 }
 
 /// Offsets by topic and partition.

@@ -77,6 +77,7 @@ pub(super) fn offset_commit(group: &str, topic: &str, partition: i32, offset: &C
         expire_timestamp: offset.expires.unwrap_or(Timestamp::NONE),
         topic_id: offset.topic_id,
         is_mirrored: offset.is_mirrored,
+        may_be_ahead: offset.may_be_ahead,
     };
     Record { key: offset_commit_key(group, topic, partition), value: Some(encoded(version, &value)) }
 }

@@ -285,6 +285,7 @@ impl State {
                     expires: None,
                     topic_id: Uuid::ZERO,
                     is_mirrored: false,
+                    may_be_ahead: false,
                 });
                 self.replay_offset(at, &key.group, &key.topic, key.partition, offset);
             }
@@ -300,6 +301,7 @@ impl State {
                     expires: (value.expire_timestamp != Timestamp::NONE).then_some(value.expire_timestamp),
                     topic_id: value.topic_id,
                     is_mirrored: value.is_mirrored,
+                    may_be_ahead: value.may_be_ahead,
                 });
                 self.replay_offset(at, &key.group, &key.topic, key.partition, offset);
             }

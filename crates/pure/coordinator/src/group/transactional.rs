@@ -76,6 +76,7 @@ impl GroupCoordinator {
                         expires: None,
                         topic_id,
                         is_mirrored: false,
+                        may_be_ahead: false,
                     })
                 };
                 match store() {

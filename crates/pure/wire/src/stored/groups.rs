@@ -71,6 +71,9 @@ pub struct OffsetCommitValue<'a> {
     /// Milena only: a mirror copied this offset from its source, so it is not the progress of a consumer here.
     #[field(versions = "4+", tag = 20000, ignorable)]
     pub is_mirrored: bool,
+    /// Milena only: the copy may be ahead of a topic that the mirror has not waited for.
+    #[field(versions = "4+", tag = 20001, ignorable)]
+    pub may_be_ahead: bool,
 }
 
 /// Type 2: a classic group.

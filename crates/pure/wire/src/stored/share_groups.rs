@@ -177,6 +177,8 @@ pub struct MirrorOrigin {
     pub truncated_in: LeaderEpoch,
     /// When the topic's log was aligned with the source's; -1 if the mirror created the topic.
     pub aligned_at: Timestamp,
+    /// Whether the copy may be ahead of a topic that the mirror has not waited for.
+    pub may_be_ahead: bool,
 }
 
 /// A topic, by its id.

@@ -8,12 +8,12 @@
 //! a lagging mirror still advance. Until then, a group without a copy gets the log start offset.
 //!
 //! Two kinds of topics are not waited for. Those that have failed would hold up all offsets indefinitely, and are
-//! reported until they have caught up. And the topics that a partial stop has released wait only for each other,
-//! because the source remains.
+//! reported until they have caught up. The copies record that, for later coordinators. And the topics that a partial
+//! stop has released wait only for each other, because the source remains.
 
 use std::sync::Arc;
 
-use coordinator::group::{MirroredOffset, OffsetKey};
+use coordinator::group::{Copies, MirroredOffset, OffsetKey};
 use metadata::mirror::{MirrorConfig, TopicMirror, TopicState};
 use protocol::{
     bugs,
@@ -171,6 +171,8 @@ pub(super) struct Decision {
     /// The topics whose offsets in the newest checkpoint are safe.
     safe: SortedSet<Arc<str>>,
     is_held_safe: bool,
+    /// Whether either checkpoint is safe for all topics.
+    has_passed: bool,
     /// Whether the held checkpoint is no longer worth waiting for.
     is_held_done: bool,
     omissions: Vec<Omission>,
@@ -195,6 +197,7 @@ impl Checkpoints {
         mirror: &MirrorConfig,
         newest: &Checkpoint,
         positions: &Positions,
+        copies: &Copies,
         now: Monotonic,
     ) -> Decision {
         let standings = positions.standings(newest).collect::<SortedMap<_, _>>();
@@ -231,8 +234,12 @@ impl Checkpoints {
         }
         let left_out = standings.iter().filter(|(topic, standing)| !is_awaited(topic, **standing));
         self.overtaken.extend(left_out.map(|(topic, _)| Arc::clone(topic)));
-        if awaited.is_empty() || decision.is_held_safe {
+        decision.has_passed = awaited.is_empty() || decision.is_held_safe;
+        if decision.has_passed {
             self.stalled_since = None;
+        } else if copies.may_be_ahead && self.overtaken.is_empty() {
+            // An earlier coordinator may have left out any of them.
+            self.overtaken.extend(standings.keys().map(|topic| Arc::clone(topic)));
         }
         if let Some(topic) = awaited.first() {
             let detail =
@@ -259,8 +266,8 @@ impl Checkpoints {
         }
         decision.is_waiting = !decision.omissions.is_empty();
         for topic in &self.overtaken {
-            let detail = "committed offsets have not waited for this topic while it was failed or missing here; \
-                          after a forced stop, reset the jobs that write to it";
+            let detail = "committed offsets may be ahead of this topic, because they do not wait for one that has \
+                          failed or is missing here; after a forced stop, reset the jobs that write to it";
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Unverified, detail)));
         }
         decision
@@ -275,6 +282,7 @@ impl Checkpoints {
         copies: &[OffsetKey],
     ) -> Vec<MirroredOffset> {
         let SourceGroups { commits, described, unknown, .. } = &newest.groups;
+        let may_be_ahead = if self.overtaken.is_empty() { decision.has_passed.then_some(false) } else { Some(true) };
         let is_deleted = |key: &&OffsetKey| {
             described.contains(&(Arc::clone(&key.0), false)) && !commits.contains_key(*key) && !unknown.contains(*key)
         };
@@ -297,6 +305,7 @@ impl Checkpoints {
                 partition: *partition,
                 offset: commit.map(|commit| commit.offset),
                 safe,
+                may_be_ahead,
                 metadata,
                 topic_id: position.id,
                 high_watermark: status.destination_offset,

@@ -55,7 +55,7 @@ impl SharesWritten {
     }
 
     fn has(&self, key: &ShareKey, offsets: &[MirroredOffset]) -> bool {
-        let effect = |it: &MirroredOffset| (history(it), it.after(None), it.after(it.offset));
+        let effect = |it: &MirroredOffset| (history(it), it.after(None), it.after(it.offset), it.may_be_ahead);
         self.0.get(key).is_some_and(|written| written.iter().map(effect).eq(offsets.iter().map(effect)))
     }
 }

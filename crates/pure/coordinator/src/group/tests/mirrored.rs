@@ -13,6 +13,7 @@ fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
         partition: 0,
         offset: Some(Offset(offset)),
         safe: Offset(offset),
+        may_be_ahead: None,
         metadata: "m".into(),
         topic_id: topic_id(1),
         high_watermark: Offset(high_watermark),
@@ -145,6 +146,21 @@ fn a_copy_stays_between_the_safe_offset_and_the_sources() {
         bench.fetch("t1").0
     });
     assert_eq!(copies, [3, 20, 20, 3], "the last one follows a reset");
+}
+
+#[test]
+fn a_copy_that_may_be_ahead_is_known_as_such_after_a_failover() {
+    let mut bench = Bench::new();
+    for (may_be_ahead, offset, expected) in
+        [(None, 20, false), (Some(true), 20, true), (None, 30, true), (Some(false), 30, false)]
+    {
+        assert_eq!(skipped(&mut bench, MirroredOffset { may_be_ahead, ..source(offset, 99) }), None);
+        bench.restart();
+        let Response::MirroredOffsets(Ok(copies)) = bench.ask(0, Body::MirroredOffsets(&["t1".into()])) else {
+            panic!()
+        };
+        assert_eq!(copies.may_be_ahead, expected);
+    }
 }
 
 #[test]

@@ -226,6 +226,7 @@ fn at_source(offset: i64, safe: i64) -> MirroredOffset {
         partition: 0,
         offset: Some(Offset(offset)),
         safe: Offset(safe),
+        may_be_ahead: None,
         metadata: Box::default(),
         topic_id: topic_id(1),
         high_watermark: Offset(99),
@@ -282,6 +283,18 @@ fn progress_here_yields_only_to_a_reset_or_more_progress_at_the_source() {
     assert_eq!(bench.mirror(at_source(25, 25), 50), Some(25));
     assert_eq!(bench.mirror(at_source(60, 60), 50), Some(60));
     assert_eq!(bench.mirror(MirroredOffset { high_watermark: Offset(70), ..at_source(60, 0) }, 80), Some(70));
+}
+
+#[test]
+fn a_start_offset_that_may_be_ahead_is_known_as_such_after_a_failover() {
+    let mut bench = Bench::new();
+    for (may_be_ahead, here, expected) in [(Some(true), 0, true), (None, 0, true), (Some(false), 20, false)] {
+        bench.mirror(MirroredOffset { may_be_ahead, ..at_source(20, 20) }, here);
+        let Response::MirroredOffsets(Ok(copies)) = bench.ask(0, Body::MirroredOffsets(&["t1".into()])) else {
+            panic!()
+        };
+        assert_eq!(copies.may_be_ahead, expected);
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ const ID: Uuid = Uuid([1; 16]);
 struct Job {
     mirror: MirrorConfig,
     checkpoints: Checkpoints,
+    copies: Copies,
     output: Option<TopicMirror>,
     fault: Option<MirrorFaultKind>,
     /// How many results the source has beyond our log's end.
@@ -24,8 +25,8 @@ impl Job {
         let values = [("bootstrap.servers", "a:1"), ("topics.released", released)];
         let values: Configs = values.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let (mirror, output) = (MirrorConfig::new("dr", &values).unwrap(), Some(mirroring()));
-        let (checkpoints, now) = Default::default();
-        Self { mirror, checkpoints, output, fault: None, uncopied: 0, reset_at: 0, now, listed: Vec::new() }
+        let (checkpoints, copies, now) = Default::default();
+        Self { mirror, checkpoints, copies, output, fault: None, uncopied: 0, reset_at: 0, now, listed: Vec::new() }
     }
 
     /// A round in which the job has committed `offset`, and as many results. Returns the safe offset, and the most
@@ -56,10 +57,11 @@ impl Job {
                 member.map(|member| TopicPosition { id: ID, member, partitions: [(0, Some(status))].into() });
             positions.topics.extend(position.map(|position| (name.into(), position)));
         }
-        let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, self.now);
-        let safe = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[])[0].safe.0;
+        let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, &self.copies, self.now);
+        let copy = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[]).remove(0);
+        self.copies.may_be_ahead = copy.may_be_ahead.unwrap_or(self.copies.may_be_ahead);
         self.listed = self.checkpoints.conclude(checkpoint, decision);
-        (safe, self.listed.iter().max_by_key(|it| it.impact()).cloned())
+        (copy.safe.0, self.listed.iter().max_by_key(|it| it.impact()).cloned())
     }
 }
 
@@ -133,14 +135,19 @@ fn a_held_checkpoint_ends_with_the_history_that_it_was_read_in() {
 
 #[test]
 fn a_topic_that_had_failed_is_listed_until_it_has_caught_up_with_the_offsets() {
-    let mut job = Job { fault: Some(MirrorFaultKind::Authorization), ..Job::new("") };
-    job.round(10, 5);
-    job.fault = None;
-    let is_listed = [(20, 5), (30, 9), (40, 20)].map(|(offset, output)| {
-        job.round(offset, output);
-        job.listed.iter().any(|it| it.fault.kind == MirrorFaultKind::Unverified)
-    });
-    assert_eq!(is_listed, [true, true, false]);
+    for restarts in [false, true] {
+        let mut job = Job { fault: Some(MirrorFaultKind::Authorization), ..Job::new("") };
+        job.round(10, 5);
+        job.fault = None;
+        if restarts {
+            job.checkpoints = Checkpoints::default();
+        }
+        let is_listed = [(20, 5), (30, 9), (40, 20), (50, 20)].map(|(offset, output)| {
+            job.round(offset, output);
+            job.listed.iter().any(|it| it.fault.kind == MirrorFaultKind::Unverified)
+        });
+        assert_eq!(is_listed, [true, true, false, false], "{restarts}");
+    }
 }
 
 #[test]
