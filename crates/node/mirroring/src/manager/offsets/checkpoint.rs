@@ -189,6 +189,8 @@ pub(super) struct Checkpoints {
     absent_since: SortedMap<Arc<str>, Monotonic>,
     /// The topics that copied offsets may be ahead of.
     overtaken: SortedSet<Arc<str>>,
+    /// Whether `overtaken` already accounts for the stored [`Copies::may_be_ahead`].
+    has_seen_flag: bool,
 }
 
 impl Checkpoints {
@@ -218,6 +220,12 @@ impl Checkpoints {
         let mut decision =
             Decision { safe: newest.ends.keys().filter(is_safe).cloned().collect(), ..Decision::default() };
         self.overtaken.retain(|topic| standings.contains_key(topic));
+        if copies.may_be_ahead && !self.has_seen_flag {
+            // Another coordinator may have left out any topic, and at a later checkpoint than the held one.
+            self.overtaken.extend(standings.keys().map(|topic| Arc::clone(topic)));
+            self.held = None;
+        }
+        self.has_seen_flag = copies.may_be_ahead;
         if let Some(held) = &mut self.held {
             // A job that was reset writes its output again.
             let SourceGroups { commits, unknown, .. } = &newest.groups;
@@ -237,9 +245,6 @@ impl Checkpoints {
         decision.has_passed = awaited.is_empty() || decision.is_held_safe;
         if decision.has_passed {
             self.stalled_since = None;
-        } else if copies.may_be_ahead && self.overtaken.is_empty() {
-            // An earlier coordinator may have left out any of them.
-            self.overtaken.extend(standings.keys().map(|topic| Arc::clone(topic)));
         }
         if let Some(topic) = awaited.first() {
             let detail =

@@ -12,6 +12,8 @@ struct Job {
     copies: Copies,
     output: Option<TopicMirror>,
     fault: Option<MirrorFaultKind>,
+    /// Whether another topic, `failed`, needs an operator.
+    has_failed_topic: bool,
     /// How many results the source has beyond our log's end.
     uncopied: i64,
     /// How many results it had written when it was reset to the start.
@@ -25,8 +27,19 @@ impl Job {
         let values = [("bootstrap.servers", "a:1"), ("topics.released", released)];
         let values: Configs = values.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let (mirror, output) = (MirrorConfig::new("dr", &values).unwrap(), Some(mirroring()));
-        let (checkpoints, copies, now) = Default::default();
-        Self { mirror, checkpoints, copies, output, fault: None, uncopied: 0, reset_at: 0, now, listed: Vec::new() }
+        let (checkpoints, copies, has_failed_topic, now, listed) = Default::default();
+        Self {
+            mirror,
+            checkpoints,
+            copies,
+            output,
+            fault: None,
+            has_failed_topic,
+            uncopied: 0,
+            reset_at: 0,
+            now,
+            listed,
+        }
     }
 
     /// A round in which the job has committed `offset`, and as many results. Returns the safe offset, and the most
@@ -40,6 +53,7 @@ impl Job {
         let topics = [
             ("in", Some(mirroring()), 100, 0, 100, None),
             ("out", self.output.clone(), self.reset_at + offset, self.uncopied, stable_output, self.fault),
+            ("failed", Some(mirroring()), 9, 0, 9, self.has_failed_topic.then_some(MirrorFaultKind::Authorization)),
         ];
         for (name, member, end, uncopied, stable, fault) in topics {
             let history = member.as_ref().map(|member| History::of(ID, member));
@@ -148,6 +162,19 @@ fn a_topic_that_had_failed_is_listed_until_it_has_caught_up_with_the_offsets() {
         });
         assert_eq!(is_listed, [true, true, false, false], "{restarts}");
     }
+}
+
+#[test]
+fn a_new_coordinator_lists_a_recovering_topic_beside_a_failed_one() {
+    let mut job = Job { fault: Some(MirrorFaultKind::Authorization), has_failed_topic: true, ..Job::new("") };
+    job.round(10, 5);
+    (job.fault, job.checkpoints) = (None, Checkpoints::default());
+    let listed = [(20, 5), (30, 9), (40, 20), (50, 20)].map(|(offset, output)| {
+        job.round(offset, output);
+        let unverified = job.listed.iter().filter(|it| it.fault.kind == MirrorFaultKind::Unverified);
+        unverified.filter_map(|it| it.resource.clone()).collect::<Vec<_>>().join(",")
+    });
+    assert_eq!(listed, ["failed,out", "failed,out", "failed", "failed"]);
 }
 
 #[test]
