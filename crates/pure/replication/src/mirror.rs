@@ -356,6 +356,8 @@ impl Copier {
                 return Need::Query(Query::Probe { offset: search.cursor(), bytes: search.bytes() });
             }
             Phase::Compare(search) => search.cursor(),
+            // Each response allows one step, so that the fetcher serves its other partitions in between.
+            Phase::FindSuccessors(scan) if scan.is_reading() => return Need::Query(Query::End),
             Phase::FindSuccessors(scan) if self.doubt.is_none() => {
                 return Need::Query(Query::Probe { offset: scan.cursor, bytes: successors::PROBE_BYTES });
             }
@@ -453,6 +455,7 @@ impl Copier {
                 self.phase = Phase::Beyond(offset.max(self.source_start));
             }
             (Query::End, Phase::End) => self.compare(None, log, now),
+            (Query::End, Phase::FindSuccessors(scan)) if scan.is_reading() => self.read_keys(log, now),
             (Query::End, Phase::Idle) if matches!(self.mode, Mode::Track { .. }) => {
                 self.failures = 0;
                 self.fault.take_if(|fault| !is_in_records(fault));
@@ -494,7 +497,7 @@ impl Copier {
 
     fn resume(&mut self, search: Search, log: &dyn LocalLog, now: Monotonic) -> Result<(), MirrorFault> {
         let needs_scan = search.is_done() && search.divergence().is_none() && self.local.tombstone_retention.is_some();
-        let scan = if needs_scan { search.successor_scan(log)? } else { None };
+        let scan = if needs_scan { search.successor_scan() } else { None };
         self.is_partial |= log.has_skipped_repairable();
         if !search.is_done() {
             (self.phase, self.doubt) = (Phase::Compare(search), None);
@@ -509,6 +512,21 @@ impl Copier {
             self.conclude(search.divergence(), now);
         }
         Ok(())
+    }
+
+    fn read_keys(&mut self, log: &dyn LocalLog, now: Monotonic) {
+        let Phase::FindSuccessors(scan) = &mut self.phase else { return };
+        let result = scan.read(log);
+        if log.has_skipped_repairable() {
+            // The scan lacks the keys of those records, so it must not be resumed.
+            self.phase = Phase::Idle;
+            self.fail(awaits_repair(), now);
+        } else if let Err(fault) = result {
+            self.fail_with(log, fault, now);
+        } else if !scan.is_reading() && scan.unexplained().is_none() {
+            self.phase = Phase::Idle;
+            self.conclude(None, now);
+        }
     }
 
     /// Whether the source still has every tombstone that it has received after the local end.
@@ -566,6 +584,7 @@ impl Copier {
         self.progress.observe(end, now);
         let offset = match &self.phase {
             Phase::Idle | Phase::Start | Phase::End => return Ok(None),
+            Phase::FindSuccessors(scan) if scan.is_reading() => return Ok(None),
             Phase::Beyond(_) if end >= self.local.end => {
                 self.compare(None, log, now);
                 return Ok(None);

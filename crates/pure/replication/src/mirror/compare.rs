@@ -30,10 +30,6 @@ const MIN_PROBE_BYTES: usize = 16 << 10;
 /// Each pair of overlapping batches costs a read of the local log.
 const MAX_PAIRS_PER_PROBE: usize = 64;
 
-/// How much of the unmatched end of the log is searched for keys that need a successor. This blocks the fetcher.
-pub(super) const SAMPLE_BATCHES: usize = 4096;
-const SAMPLE_BYTES: usize = 4 << 20;
-
 pub(super) const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug)]
@@ -182,13 +178,8 @@ impl Search {
     }
 
     /// The scan for the records after the last match, which the source does not have.
-    pub(super) fn successor_scan(&self, log: &dyn LocalLog) -> Result<Option<SuccessorScan>, MirrorFault> {
-        let missing = self.same_to..self.local.end;
-        let from = match fits_into_sample(log, &missing)? {
-            true => missing.start,
-            false => last_batches(log, missing.clone(), SAMPLE_BATCHES, SAMPLE_BYTES)?.0.max(missing.start),
-        };
-        SuccessorScan::new(missing, from, self.matches_to(), log)
+    pub(super) fn successor_scan(&self) -> Option<SuccessorScan> {
+        (self.same_to < self.local.end).then(|| SuccessorScan::new(self.same_to..self.local.end, self.matches_to()))
     }
 
     /// The result. Removing the local records from its offset on leaves a prefix of the source's log.
@@ -208,20 +199,6 @@ impl Search {
         };
         Some(fault(MirrorFaultKind::Diverged { offset }, detail))
     }
-}
-
-/// Unlike [`last_batches`], this passes the gaps that compaction has left here.
-fn fits_into_sample(log: &dyn LocalLog, offsets: &OffsetRange) -> Result<bool, MirrorFault> {
-    let (mut offset, mut count, mut bytes) = (offsets.start, 0, 0);
-    while offset < offsets.end
-        && let Some(batch) = log.batch_from(offset)?
-    {
-        (offset, count, bytes) = (parse(&batch)?.next_offset(), count + 1, bytes + batch.len());
-        if count > SAMPLE_BATCHES || bytes > SAMPLE_BYTES {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 /// Where the last local batches within `offsets` begin, and their size. Stops at a gap, or once a limit is reached.

@@ -6,13 +6,15 @@
 //!
 //! A tombstone also disappears once it has expired, and takes its key's records along. Where that may have happened,
 //! a missing successor is only a suspicion, which is reported but stops nothing. So is every record that the scan
-//! cannot check: the source's lack of a record goes unreported only if a successor was seen.
+//! cannot check: the source's lack of a record goes unreported only if a successor or an abort was seen.
+
+use std::hash::{DefaultHasher, Hasher};
 
 use protocol::{
     records::{ControlRecordType, Record, RecordBatch},
     sorted::SortedMap,
     status::{MirrorFault, MirrorFaultKind},
-    types::{Offset, OffsetRange},
+    types::{Offset, OffsetRange, ProducerId},
 };
 
 use super::{
@@ -25,24 +27,31 @@ use crate::repair::is_compacted;
 /// The scan may have to read everything that the mirror lacks.
 pub(super) const PROBE_BYTES: usize = 1 << 20;
 
+/// A read of the local log blocks the fetcher, so a step ends after this many batches, or after [`PROBE_BYTES`].
+pub(super) const STEP_BATCHES: usize = 256;
+
 /// One key without a successor is proof, so a sample can find a loss, although it cannot rule one out.
-const MAX_KEYS: usize = 4096;
-const MAX_KEY_BYTES: usize = 1024;
+pub(super) const MAX_KEYS: usize = 1 << 16;
 
 /// What it means if a key has no successor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Evidence {
     Proof,
-    /// Its last record is a tombstone, which may have expired.
+    /// Its last record is a tombstone, which may have expired, or is in a transaction that may have been aborted.
     Suspicion,
 }
 
-type Keys = SortedMap<Vec<u8>, Evidence>;
+/// By [`hash`], so that long keys take no more memory. A collision can hide a loss, but cannot invent one.
+type Keys = SortedMap<u64, Evidence>;
 
 #[derive(Clone, Debug)]
 pub(super) struct SuccessorScan {
     /// The keys whose successors have not been seen.
     keys: Keys,
+    /// The same for open transactions. Aborted records disappear without a successor, so these prove nothing yet.
+    uncommitted: SortedMap<ProducerId, Keys>,
+    /// Where to read the local log next.
+    read_to: Offset,
     /// Where to fetch next.
     pub(super) cursor: Offset,
     /// The logs are known to match up to here.
@@ -55,47 +64,64 @@ pub(super) struct SuccessorScan {
 }
 
 impl SuccessorScan {
-    /// The source has none of the local records at `missing`, of which those from `from` on are read. `None` if none
-    /// of them needs a successor.
-    pub(super) fn new(
-        missing: OffsetRange,
-        from: Offset,
-        matches_to: Offset,
-        log: &dyn LocalLog,
-    ) -> Result<Option<Self>, MirrorFault> {
-        let (mut keys, mut offset, mut is_complete) = (Keys::new(), from, from == missing.start);
-        // By producer. Aborted records disappear without a successor, so these count only once they are committed.
-        let mut uncommitted = SortedMap::<_, Keys>::new();
-        while offset < missing.end
-            && let Some(bytes) = log.batch_from(offset)?
-        {
-            let batch = parse(&bytes)?;
-            for_each_keyed(&batch, |key, record| {
-                if batch.attributes.is_control() {
-                    let ended = uncommitted.remove(&batch.producer_id);
-                    // The source may have lost only the marker, and ended the transaction differently.
-                    is_complete &= ended.is_some();
-                    if ControlRecordType::from_key(key) == Some(ControlRecordType::Commit) {
-                        for (key, evidence) in ended.into_iter().flatten() {
-                            is_complete &= try_insert(&mut keys, &key, evidence);
-                        }
-                    }
-                    return;
-                }
-                if record.value.is_none() {
-                    let earlier = uncommitted.values_mut().chain([&mut keys]).filter_map(|keys| keys.get_mut(key));
-                    earlier.for_each(|evidence| *evidence = Evidence::Suspicion);
-                }
-                let evidence = if record.value.is_some() { Evidence::Proof } else { Evidence::Suspicion };
-                let is_transactional = batch.attributes.is_transactional();
-                let keys = if is_transactional { uncommitted.entry(batch.producer_id).or_default() } else { &mut keys };
-                is_complete &= record.offset < from || try_insert(keys, key, evidence);
-            })?;
-            offset = batch.next_offset();
+    /// The source has none of the local records at `missing`.
+    pub(super) fn new(missing: OffsetRange, matches_to: Offset) -> Self {
+        let (keys, uncommitted, read_to, cursor) = (Keys::new(), SortedMap::new(), missing.start, missing.end);
+        Self { keys, uncommitted, read_to, cursor, matches_to, missing, is_complete: true, has_gaps: false }
+    }
+
+    /// Whether [`read`](Self::read) has more to do before the source is scanned.
+    pub(super) fn is_reading(&self) -> bool {
+        self.read_to < self.missing.end
+    }
+
+    /// Collects the keys of the next few local batches.
+    pub(super) fn read(&mut self, log: &dyn LocalLog) -> Result<(), MirrorFault> {
+        let (mut count, mut bytes) = (0, 0);
+        while self.is_reading() && count < STEP_BATCHES && bytes < PROBE_BYTES {
+            let Some(next) = log.batch_from(self.read_to)? else {
+                self.read_to = self.missing.end;
+                break;
+            };
+            let batch = parse(&next)?;
+            for_each_keyed(&batch, |key, record| self.collect(&batch, key, record))?;
+            (self.read_to, count, bytes) = (batch.next_offset(), count + 1, bytes + next.len());
         }
-        is_complete &= uncommitted.is_empty();
-        let scan = Self { keys, cursor: missing.end, matches_to, missing, is_complete, has_gaps: false };
-        Ok(scan.unexplained().map(|_| scan))
+        Ok(())
+    }
+
+    fn collect(&mut self, batch: &RecordBatch<'_>, key: &[u8], record: &Record<'_>) {
+        if batch.attributes.is_control() {
+            let ended = self.uncommitted.remove(&batch.producer_id);
+            // The source may have lost only the marker, and ended the transaction differently.
+            self.is_complete &= ended.is_some();
+            if ControlRecordType::from_key(key) == Some(ControlRecordType::Commit) {
+                for (key, evidence) in ended.into_iter().flatten() {
+                    self.is_complete &= try_insert(&mut self.keys, key, evidence);
+                }
+            }
+            return;
+        }
+        let key = hash(key);
+        if record.value.is_none() {
+            let earlier = self.all_keys().filter_map(|keys| keys.get_mut(&key));
+            earlier.for_each(|evidence| *evidence = Evidence::Suspicion);
+        }
+        let evidence = if record.value.is_some() { Evidence::Proof } else { Evidence::Suspicion };
+        let keys = match batch.attributes.is_transactional() {
+            true => self.uncommitted.entry(batch.producer_id).or_default(),
+            false => &mut self.keys,
+        };
+        self.is_complete &= record.offset < self.missing.start || try_insert(keys, key, evidence);
+    }
+
+    fn all_keys(&mut self) -> impl Iterator<Item = &mut Keys> {
+        self.uncommitted.values_mut().chain([&mut self.keys])
+    }
+
+    /// Whether any key still lacks a successor.
+    fn has_keys(&self) -> bool {
+        self.uncommitted.values().chain([&self.keys]).any(|keys| !keys.is_empty())
     }
 
     /// Whether an interrupted scan can take the place of a `new` one.
@@ -106,12 +132,24 @@ impl SuccessorScan {
     /// Takes the source's batches from the cursor on; `None` if it has no more below `end`, its high watermark. Returns
     /// whether the scan is over.
     pub(super) fn advance(&mut self, batches: Option<&Batches<'_>>, end: Offset) -> Result<bool, MirrorFault> {
-        for batch in batches.into_iter().flat_map(Batches::iter).filter(|batch| !batch.attributes.is_control()) {
-            for_each_keyed(&batch, |key, _| _ = self.keys.remove(key))?;
+        for batch in batches.into_iter().flat_map(Batches::iter) {
+            for_each_keyed(&batch, |key, _| {
+                if !batch.attributes.is_control() {
+                    let key = hash(key);
+                    self.all_keys().for_each(|keys| _ = keys.remove(&key));
+                } else if let Some(ended) = self.uncommitted.remove(&batch.producer_id)
+                    && ControlRecordType::from_key(key) != Some(ControlRecordType::Abort)
+                {
+                    // This may end a later transaction, if compaction has removed an abort marker.
+                    for (key, _) in ended {
+                        self.keys.entry(key).or_insert(Evidence::Suspicion);
+                    }
+                }
+            })?;
         }
         self.has_gaps |= batches.map_or(self.cursor < end, |batches| is_compacted(&batches.bytes, self.cursor));
         self.cursor = batches.map_or(end, |batches| batches.offsets.end);
-        Ok(self.keys.is_empty() || self.cursor >= end)
+        Ok(!self.has_keys() || self.cursor >= end)
     }
 
     pub(super) fn divergence(&self) -> Option<MirrorFault> {
@@ -123,15 +161,21 @@ impl SuccessorScan {
 
     /// The offsets among which some record may have no successor.
     pub(super) fn unexplained(&self) -> Option<OffsetRange> {
-        (!self.keys.is_empty() || !self.is_complete).then(|| self.missing.clone())
+        (self.has_keys() || !self.is_complete).then(|| self.missing.clone())
     }
 }
 
+fn hash(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(key);
+    hasher.finish()
+}
+
 /// Returns false if the key does not fit.
-fn try_insert(keys: &mut Keys, key: &[u8], evidence: Evidence) -> bool {
-    let fits = key.len() <= MAX_KEY_BYTES && (keys.len() < MAX_KEYS || keys.contains_key(key));
+fn try_insert(keys: &mut Keys, key: u64, evidence: Evidence) -> bool {
+    let fits = keys.len() < MAX_KEYS || keys.contains_key(&key);
     if fits {
-        keys.insert(key.to_vec(), evidence);
+        keys.insert(key, evidence);
     }
     fits
 }

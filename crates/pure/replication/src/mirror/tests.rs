@@ -4,7 +4,10 @@ use protocol::{
     types::{ProducerEpoch, ProducerId, Timestamp},
 };
 
-use super::*;
+use super::{
+    successors::{MAX_KEYS, STEP_BATCHES},
+    *,
+};
 
 mod vendors;
 
@@ -566,24 +569,53 @@ fn is_unverified(ours: Log) -> bool {
 #[test]
 fn missing_records_are_reported_unless_all_their_successors_were_seen() {
     let with = |rest: &[(u8, bool)]| keyed(&[&[(1, false)], rest].concat(), |_| true);
-    assert!(!is_unverified(with(&vec![(2, false); compare::SAMPLE_BATCHES])));
-    assert!(is_unverified(with(&vec![(2, false); compare::SAMPLE_BATCHES + 1])), "too many batches");
+    assert!(!is_unverified(with(&vec![(2, false); 5000])));
     assert!(!is_unverified(with(&[(2, true)])));
     assert!(is_unverified(with(&[(1, true)])), "a tombstone");
 
-    let mut long_key = BatchBuilder::new(Compression::NONE).base_offset(Offset(1));
-    long_key.append(Timestamp(0), Some(&[0; 2000]), Some(b"value"), &[]);
-    let mut ours = with(&[(2, false)]);
-    ours.batches[1] = long_key.build();
-    assert!(is_unverified(ours), "a long key");
-
     let transaction = with_transaction(with(&[(2, false); 2]), 1, 2, ControlRecordType::Commit);
     assert!(!is_unverified(transaction.clone()));
-    for (removed, what) in [(1, "only a marker"), (2, "an open transaction")] {
+    for (removed, expected, what) in [(1, true, "only a marker"), (2, false, "an open transaction")] {
         let mut ours = transaction.clone();
         ours.batches.remove(removed);
-        assert!(is_unverified(ours), "{what}");
+        assert_eq!(is_unverified(ours), expected, "{what}");
     }
+}
+
+#[test]
+fn an_open_transaction_needs_successors_unless_the_source_has_aborted_it() {
+    for (end, expected) in [(ControlRecordType::Commit, true), (ControlRecordType::Abort, false)] {
+        let mut source = with_transaction(keyed(&[(1, false); 3], |_| true), 1, 3, end);
+        let mut ours = source.clone();
+        ours.truncate(Offset(2));
+        source.batches.remove(1);
+        let mut world = World::new(Mode::Copy, ours, source).compacted();
+        assert_eq!((world.run(), world.copier.take_unverified().is_some()), (None, expected), "{end:?}");
+    }
+}
+
+#[test]
+fn only_the_number_of_keys_limits_the_scan() {
+    for (count, length, expected) in [(5, 1 << 20, false), (MAX_KEYS, 8, false), (MAX_KEYS + 1, 8, true)] {
+        let with_keys_at = |base: usize| {
+            let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(base as i64));
+            for key in 0..count {
+                batch.append(Timestamp(0), Some(&key.to_be_bytes().repeat(length / 8)), Some(b"value"), &[]);
+            }
+            let mut log = keyed(&[(1, false)], |_| true);
+            log.batches.push(batch.build());
+            Log { end: Offset((base + count) as i64), ..log }
+        };
+        let mut world = World::new(Mode::Copy, with_keys_at(1), with_keys_at(1 + count)).compacted();
+        assert_eq!((world.run(), world.copier.take_unverified().is_some()), (None, expected), "{count}");
+    }
+}
+
+#[test]
+fn the_local_keys_are_read_in_steps() {
+    let log = keyed(&[(2, false); STEP_BATCHES + 1], |_| true);
+    let mut scan = SuccessorScan::new(log.start..log.end, log.start);
+    assert_eq!([(); 2].map(|()| scan.read(&log).is_ok() && scan.is_reading()), [true, false]);
 }
 
 #[test]
