@@ -207,7 +207,7 @@ pub struct Copier {
     mode: Mode,
     phase: Phase,
     doubt: Option<Doubt>,
-    /// A long scan might never end if it began again after each reconnect.
+    /// A long scan might never end if it began again after each reconnect. Recording its finding interrupts it too.
     interrupted_scan: Option<SuccessorScan>,
     local: Local,
     source_start: Offset,
@@ -636,7 +636,10 @@ impl Copier {
             }
             if is_done {
                 let divergence = divergence.filter(|_| !is_inconclusive);
-                (self.phase, self.unverified) = (Phase::Idle, unexplained.filter(|_| divergence.is_none()));
+                self.unverified = unexplained.filter(|_| divergence.is_none());
+                self.postpone(None, now);
+                // Only a finding is worth keeping: the revision that records it starts another comparison.
+                self.interrupted_scan.take_if(|_| self.unverified.is_none());
                 self.conclude(divergence, now);
             }
             return Ok(None);
@@ -723,6 +726,7 @@ impl Copier {
     /// Takes the state of the log after `append`.
     pub fn appended(&mut self, append: &Append<'_>, local: Local, now: Monotonic) {
         assert!(self.position().is_some_and(|position| local.end <= position), "the log has passed the fetch offset");
+        self.interrupted_scan.take_if(|_| local.end != self.local.end);
         self.local = local;
         self.progress.advance(local.end, local.high_watermark);
         let is_drained = local.high_watermark >= self.backlog.0;

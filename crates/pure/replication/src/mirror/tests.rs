@@ -110,14 +110,27 @@ struct World {
     hole: std::ops::Range<i64>,
     batches_per_response: usize,
     queries: usize,
+    /// As a leader does until the finding is recorded.
+    stops_at_finding: bool,
 }
 
 impl World {
     fn new(mode: Mode, ours: Log, source: Log) -> Self {
         let now = Monotonic::default();
         let (copier, local) = (Copier::new(mode, now), Local::default());
-        let (source_high_watermark, hole) = (None, 0..0);
-        Self { copier, ours, source, now, local, source_high_watermark, hole, batches_per_response: 3, queries: 0 }
+        let (source_high_watermark, hole, stops_at_finding) = (None, 0..0, false);
+        Self {
+            copier,
+            ours,
+            source,
+            now,
+            local,
+            source_high_watermark,
+            hole,
+            batches_per_response: 3,
+            queries: 0,
+            stops_at_finding,
+        }
     }
 
     fn compacted(mut self) -> Self {
@@ -194,7 +207,8 @@ impl World {
                 Need::Refresh => self.append(&self.copier.refresh()),
                 Need::Nothing => assert!(self.copier.due(self.now).is_some(), "it would sleep forever"),
             }
-            if self.copier.fault().is_some() || need == Need::Fetch(self.source.end) {
+            let is_stopped = self.stops_at_finding && self.copier.unverified.is_some();
+            if is_stopped || self.copier.fault().is_some() || need == Need::Fetch(self.source.end) {
                 return self.copier.fault().map(|fault| fault.kind);
             }
         }
@@ -609,6 +623,21 @@ fn only_the_number_of_keys_limits_the_scan() {
         let mut world = World::new(Mode::Copy, with_keys_at(1), with_keys_at(1 + count)).compacted();
         assert_eq!((world.run(), world.copier.take_unverified().is_some()), (None, expected), "{count}");
     }
+}
+
+#[test]
+fn recording_a_finding_does_not_repeat_the_scan() {
+    let ours = Vec::from_iter([(1, false), (1, true)].into_iter().chain([(2, false); 40 * STEP_BATCHES]));
+    let theirs = Vec::from_iter(ours.iter().copied().chain([(2, false); 300]));
+    let source = keyed(&theirs, |offset| offset == 0 || offset >= ours.len());
+    let mut world = World::new(Mode::Copy, keyed(&ours, |_| true), source).compacted();
+    world.stops_at_finding = true;
+    let [first, second] = [(); 2].map(|()| {
+        world.copier.change(Mode::Copy, true, world.now);
+        assert_eq!((world.resume(), world.copier.take_unverified()), (None, Some(Offset(1)..world.ours.end)));
+        std::mem::take(&mut world.queries)
+    });
+    assert!(second + 40 + 99 <= first, "{first} and {second} queries");
 }
 
 #[test]
