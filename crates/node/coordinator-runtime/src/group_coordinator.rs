@@ -179,6 +179,12 @@ impl GroupCoordinatorService {
         self.submit_to_all(client, &Body::MirroredOffsets(topics), now)
     }
 
+    /// Tells every coordinator on this broker that the offsets copied in `topics` are no longer ahead of any topic.
+    pub fn mirror_caught_up(&self, topics: &[Arc<str>], now: Now) -> Vec<PendingResult<Response>> {
+        let client = GroupClient { version: 0, id: None, host: "", room: &ResponseBudget::new(0), permissions: None };
+        self.submit_to_all(client, &Body::MirrorCaughtUp(topics), now)
+    }
+
     /// Asks the group coordinator about what a share group has read, or reports it.
     pub fn submit_share(&self, group: &Str<'_>, body: ShareBody<'_>, now: Now) -> Reply<ShareResponse> {
         self.submit_internal(None, group, Body::Share(group.borrowed(), body), now).map(|response| match response {

@@ -444,6 +444,7 @@ impl Coordinator for GroupCoordinator {
             Body::DeleteGroups(ids) => self.delete_groups(token, &ids),
             Body::TopicsDeleted(topics) => self.topics_deleted(token, topics),
             Body::MirroredOffsets(topics) => self.mirrored_offsets(token, topics),
+            Body::MirrorCaughtUp(topics) => self.mirror_caught_up(token, topics),
             Body::MirrorOffsets(offsets) => self.mirror_offsets(now, token, offsets),
             Body::ConsumerGroupHeartbeat(request) => self.consumer_heartbeat(now, token, &caller, request),
             Body::ConsumerGroupDescribe(ids) => self.consumer_describe(token, &caller, ids),

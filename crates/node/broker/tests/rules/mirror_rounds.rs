@@ -14,6 +14,7 @@ use protocol::{
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        delete_topics::DeleteTopicsRequest,
         describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup},
         find_coordinator::FindCoordinatorRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -219,8 +220,13 @@ fn offsets_are_copied_with_the_request_versions_of_kafka_2_1() {
     cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Offsets, MirrorFaultKind::Unreachable));
 }
 
-#[test]
-fn the_warning_that_offsets_are_ahead_survives_a_restart_without_the_source() {
+fn warns(cluster: &Cluster) -> bool {
+    let sync = status(cluster, 0, SyncTask::Offsets);
+    sync.is_some_and(|sync| sync.omissions().any(|it| it.fault.kind == MirrorFaultKind::Unverified))
+}
+
+/// A mirror that has copied the offset of `job`, although the topic `out` has diverged.
+fn with_offsets_ahead() -> Cluster {
     let mut cluster = with_source(1, &[], &[]);
     commit(&mut cluster.source().cluster, "job", 2);
     create(&mut cluster.source().cluster, "out");
@@ -229,17 +235,34 @@ fn the_warning_that_offsets_are_ahead_survives_a_restart_without_the_source() {
     cluster.ask(0, 9, &produce_request(-1, &[("out", 0, batch(&["diverged"]))]));
     create_mirror(&mut cluster, "milena.mirror.dr.topics.include", "t,out");
     configure(&mut cluster, 2, "out", &[("milena.mirror", "name=dr,state=LOG_ALIGNMENT,revision=1")]);
-    let warns = |cluster: &Cluster| {
-        let sync = status(cluster, 0, SyncTask::Offsets);
-        sync.is_some_and(|sync| sync.omissions().any(|it| it.fault.kind == MirrorFaultKind::Unverified))
-    };
     cluster.until("the warning", warns);
     await_offsets(&mut cluster);
     assert_eq!(committed(&mut cluster, "job"), Some(2));
+    cluster
+}
+
+#[test]
+fn the_warning_that_offsets_are_ahead_survives_a_restart_without_the_source() {
+    let mut cluster = with_offsets_ahead();
     cluster.source().is_reachable = false;
     cluster.stop(0);
     cluster.start(0);
     cluster.until("the warning after a restart", warns);
+}
+
+#[test]
+fn the_warning_that_offsets_are_ahead_ends_for_a_group_that_is_no_longer_copied() {
+    let mut cluster = with_offsets_ahead();
+    configure(&mut cluster, 4, "", &[("milena.mirror.dr.groups.include", "other")]);
+    cluster.pass(10_000);
+    assert!(warns(&cluster), "its offset is still ahead");
+    let request = DeleteTopicsRequest { topic_names: vec!["out".into()], timeout_ms: 1000, ..Default::default() };
+    assert_eq!(cluster.ask(0, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    cluster.until("the new copy", |cluster| state(cluster, "out") == Some(TopicState::Mirroring) && !warns(cluster));
+    cluster.source().is_reachable = false;
+    cluster.until("the fault", |cluster| has_fault(cluster, SyncTask::Offsets, MirrorFaultKind::Unreachable));
+    assert!(!warns(&cluster));
+    assert_eq!(committed(&mut cluster, "job"), Some(2));
 }
 
 fn set_share_start(cluster: &mut Cluster, offset: i64) {

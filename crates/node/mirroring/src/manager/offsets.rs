@@ -45,6 +45,9 @@ mod writer;
 /// The pauses before a round's polls of the leaders. A mirror that keeps up passes a checkpoint within these.
 const PAUSES_MS: [u64; 4] = [300, 500, 1_000, 2_000];
 
+/// The copies in paused topics do not advance, but may be ahead too.
+const WITH_COPIES: &[TopicState] = &[TopicState::Mirroring, TopicState::Paused];
+
 #[derive(Default)]
 pub(super) struct OffsetsRound {
     stage: Stage,
@@ -98,8 +101,7 @@ impl OffsetsRound {
         loop {
             self.stage = match &mut self.stage {
                 Stage::Start => {
-                    // The copies in paused topics may be ahead too.
-                    let topics = topics_in(cx, scope, &[TopicState::Mirroring, TopicState::Paused]);
+                    let topics = topics_in(cx, scope, WITH_COPIES);
                     if is_idle(scope, &topics) {
                         *self = Self::default();
                         return scope.idle();
@@ -141,6 +143,7 @@ impl OffsetsRound {
                     ready!(copier.poll(cx, scope, &mut self.configs));
                     if groups.commits.is_empty()
                         && self.copies.offsets.is_empty()
+                        && !self.copies.may_be_ahead
                         && self.shares.groups().next().is_none()
                     {
                         self.checkpoints = Checkpoints::default();
@@ -166,7 +169,10 @@ impl OffsetsRound {
                         continue;
                     }
                     let offsets = self.checkpoints.offsets(checkpoint, &positions, &decision, &self.copies.offsets);
-                    let writer = Writer::new(cx, scope, offsets, checkpoint, &self.shares);
+                    let mut writer = Writer::new(cx, scope, offsets, checkpoint, &self.shares);
+                    if self.checkpoints.has_caught_up() {
+                        writer.clear_may_be_ahead(cx, &topics_in(cx, scope, WITH_COPIES));
+                    }
                     scope.omissions.extend(self.checkpoints.conclude(std::mem::take(checkpoint), decision));
                     Stage::Writing(writer)
                 }

@@ -19,15 +19,22 @@ use std::sync::Arc;
 
 use protocol::{
     TABLE_GROUPS, bugs,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Now, Offset, Str, Timestamp, Uuid},
 };
 
 use super::{
-    Change, ClusterMetadata, Found, GroupCoordinator, Outcome, offsets::CommittedOffset, records, request::Response,
-    state::LaterGroup, too_long,
+    Change, ClusterMetadata, Found, GroupCoordinator, Outcome,
+    offsets::CommittedOffset,
+    records,
+    request::Response,
+    state::{LaterGroup, share},
+    too_long,
 };
 use crate::runtime::{Record, Token};
+
+/// The approximate size of one write that clears flags, well below the default `message.max.bytes`.
+const CLEAR_BYTES: usize = 256 << 10;
 
 /// A group's offset at the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,8 +47,8 @@ pub struct MirroredOffset {
     /// This cluster has everything that the group's application had written when it was at this offset.
     pub safe: Offset,
     /// Whether that promise has exceptions, because the mirror has not waited for some topic. This is stored with the
-    /// copy, so that the warning survives a failover. `None` keeps what is stored.
-    pub may_be_ahead: Option<bool>,
+    /// copy, so that the warning survives a failover, and stays until the mirror reports that it has caught up.
+    pub may_be_ahead: bool,
     /// What was committed with `safe`.
     pub metadata: Box<str>,
     /// The topic's ID here.
@@ -139,6 +146,33 @@ impl GroupCoordinator {
         Outcome::answer(token, Response::MirroredOffsets(Ok(copies)))
     }
 
+    /// Copies that exceed one write, or that an open transaction may replace, keep their flag until a later round.
+    pub(super) fn mirror_caught_up(&self, token: Token, topics: &[Arc<str>]) -> Outcome {
+        let (offsets, metadata) = (&self.state.offsets, self.metadata.now());
+        let copies = topics.iter().flat_map(|topic| offsets.of_topic(topic));
+        let copies = copies.filter(|it| it.3.may_be_ahead && !offsets.is_pending(it.0, it.1, it.2));
+        let commits = copies.map(|(group, topic, partition, copy)| {
+            records::offset_commit(group, topic, partition, &CommittedOffset { may_be_ahead: false, ..copy.clone() })
+        });
+        let ids = topics.iter().filter_map(|topic| metadata.topic_id(topic)).collect::<SortedSet<_>>();
+        let groups = ids.iter().flat_map(|id| self.state.share_groups_of(*id)).collect::<SortedSet<_>>();
+        let shares = groups.iter().filter_map(|id| {
+            let Found::Later(LaterGroup::Share(group)) = self.find(id) else { return None };
+            let mut tracked = group.tracked.clone()?;
+            tracked.origins.iter_mut().for_each(|(key, origin)| origin.may_be_ahead &= !ids.contains(&key.0));
+            (group.tracked.as_ref() != Some(&tracked)).then(|| share::tracked(id, &tracked))
+        });
+        let (mut outcome, mut bytes) = (Outcome::answer(token, Response::MirrorOffsets(Ok(Vec::new()))), 0);
+        for record in commits.chain(shares) {
+            bytes += record.key.len() + record.value.as_ref().map_or(0, Vec::len);
+            outcome.records.push(record);
+            if bytes >= CLEAR_BYTES {
+                break;
+            }
+        }
+        outcome
+    }
+
     pub(super) fn mirror_offsets(&self, now: Now, token: Token, offsets: &[MirroredOffset]) -> Outcome {
         let topics = self.metadata.now();
         let mut is_current = SortedMap::new();
@@ -180,7 +214,7 @@ impl GroupCoordinator {
         let previous = self.soft.source_offsets.get(group).and_then(|offsets| offsets.get(&key)).copied();
         let changed_from = previous.filter(|previous| *previous != current);
         let is_outdated = |stored: &CommittedOffset| source.replaces_before.is_some_and(|at| stored.committed < at);
-        let may_be_ahead = source.may_be_ahead.unwrap_or(stored.is_some_and(|stored| stored.may_be_ahead));
+        let may_be_ahead = source.may_be_ahead || stored.is_some_and(|stored| stored.may_be_ahead);
         let copy = match stored {
             Some(stored) if stored.is_mirrored => source.after(Some(stored.offset)).filter(|copy| {
                 (*copy, may_be_ahead) != (stored.offset, stored.may_be_ahead)

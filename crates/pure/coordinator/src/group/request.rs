@@ -102,6 +102,8 @@ pub enum Body<'a> {
     MirrorOffsets(&'a [MirroredOffset]),
     /// List the offsets that a mirror has copied for these topics. The broker itself sends this.
     MirroredOffsets(&'a [Arc<str>]),
+    /// Clear [`MirroredOffset::may_be_ahead`] on the copies in these topics. The broker itself sends this.
+    MirrorCaughtUp(&'a [Arc<str>]),
     /// Join a consumer group, stay in it or leave it.
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest<'a>),
     /// Describe consumer groups of this partition.
@@ -145,7 +147,7 @@ pub enum Response {
     DeleteGroups(Vec<DeletableGroupResult<'static>>),
     /// To [`Body::TopicsDeleted`]: whether the offsets were deleted.
     TopicsDeleted(ErrorCode),
-    /// To [`Body::MirrorOffsets`]: what was not copied.
+    /// To [`Body::MirrorOffsets`] and [`Body::MirrorCaughtUp`]: what was not copied.
     MirrorOffsets(Result<Vec<Skipped>, ErrorCode>),
     /// To [`Body::MirroredOffsets`].
     MirroredOffsets(Result<Copies, ErrorCode>),
@@ -187,9 +189,11 @@ impl<'a> Body<'a> {
             | Self::ConsumerGroupDescribe(ids)
             | Self::ShareGroupDescribe(ids)
             | Self::StreamsGroupDescribe(ids) => (None, ids),
-            Self::ListGroups(_) | Self::TopicsDeleted(_) | Self::MirrorOffsets(_) | Self::MirroredOffsets(_) => {
-                (None, &[])
-            }
+            Self::ListGroups(_)
+            | Self::TopicsDeleted(_)
+            | Self::MirrorOffsets(_)
+            | Self::MirroredOffsets(_)
+            | Self::MirrorCaughtUp(_) => (None, &[]),
         };
         one.into_iter().chain(many)
     }
@@ -246,7 +250,7 @@ impl<'a> Body<'a> {
                     .collect(),
             ),
             Self::TopicsDeleted(_) => Response::TopicsDeleted(error),
-            Self::MirrorOffsets(_) => Response::MirrorOffsets(Err(error)),
+            Self::MirrorOffsets(_) | Self::MirrorCaughtUp(_) => Response::MirrorOffsets(Err(error)),
             Self::MirroredOffsets(_) => Response::MirroredOffsets(Err(error)),
             Self::ConsumerGroupHeartbeat(_) => later::consumer_heartbeat(error),
             Self::ConsumerGroupDescribe(ids) => later::consumer_describe(ids, error),

@@ -171,8 +171,6 @@ pub(super) struct Decision {
     /// The topics whose offsets in the newest checkpoint are safe.
     safe: SortedSet<Arc<str>>,
     is_held_safe: bool,
-    /// Whether either checkpoint is safe for all topics.
-    has_passed: bool,
     /// Whether the held checkpoint is no longer worth waiting for.
     is_held_done: bool,
     omissions: Vec<Omission>,
@@ -242,8 +240,7 @@ impl Checkpoints {
         }
         let left_out = standings.iter().filter(|(topic, standing)| !is_awaited(topic, **standing));
         self.overtaken.extend(left_out.map(|(topic, _)| Arc::clone(topic)));
-        decision.has_passed = awaited.is_empty() || decision.is_held_safe;
-        if decision.has_passed {
+        if awaited.is_empty() || decision.is_held_safe {
             self.stalled_since = None;
         }
         if let Some(topic) = awaited.first() {
@@ -287,7 +284,6 @@ impl Checkpoints {
         copies: &[OffsetKey],
     ) -> Vec<MirroredOffset> {
         let SourceGroups { commits, described, unknown, .. } = &newest.groups;
-        let may_be_ahead = if self.overtaken.is_empty() { decision.has_passed.then_some(false) } else { Some(true) };
         let is_deleted = |key: &&OffsetKey| {
             described.contains(&(Arc::clone(&key.0), false)) && !commits.contains_key(*key) && !unknown.contains(*key)
         };
@@ -310,7 +306,7 @@ impl Checkpoints {
                 partition: *partition,
                 offset: commit.map(|commit| commit.offset),
                 safe,
-                may_be_ahead,
+                may_be_ahead: !self.overtaken.is_empty(),
                 metadata,
                 topic_id: position.id,
                 high_watermark: status.destination_offset,
@@ -320,6 +316,12 @@ impl Checkpoints {
             })
         });
         offsets.collect()
+    }
+
+    /// Whether the stored warning is outdated. That holds for every copy, even one that the source no longer offers,
+    /// because each topic has since passed a later checkpoint.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.has_seen_flag && self.overtaken.is_empty()
     }
 
     /// Holds `newest` if it is the one to wait for. Returns the round's omissions.

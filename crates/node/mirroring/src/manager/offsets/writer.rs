@@ -107,6 +107,10 @@ impl Writer {
         Self { commits: commit(cx, commits), shares }
     }
 
+    pub(super) fn clear_may_be_ahead(&mut self, cx: &MirrorContext<'_>, topics: &[Arc<str>]) {
+        self.commits.extend(cx.coordinators.groups.mirror_caught_up(topics, cx.now));
+    }
+
     pub(super) fn poll(&mut self, cx: &MirrorContext<'_>, scope: &mut Scope, written: &mut SharesWritten) -> Poll<()> {
         while let Some(pending) = self.commits.last_mut() {
             match ready!(pending.poll(cx.channel.waker)) {

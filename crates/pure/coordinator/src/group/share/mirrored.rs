@@ -24,7 +24,7 @@ fn origin(source: &MirroredOffset) -> MirrorOrigin {
         source_offset: source.offset.unwrap_or(Offset::NONE),
         truncated_in: source.truncated_in.unwrap_or(LeaderEpoch::NONE),
         aligned_at: source.replaces_before.unwrap_or(Timestamp::NONE),
-        may_be_ahead: source.may_be_ahead == Some(true),
+        may_be_ahead: source.may_be_ahead,
     }
 }
 
@@ -35,7 +35,7 @@ pub(super) fn begin(starts: &[MirroredStart], tracked: &mut Tracked) -> Vec<Alte
         let start_offset = next_start(source, *here, noted.as_deref());
         if let Some(noted) = noted {
             noted.source_offset = noted.source_offset.max(origin(source).source_offset);
-            noted.may_be_ahead = source.may_be_ahead.unwrap_or(noted.may_be_ahead);
+            noted.may_be_ahead |= source.may_be_ahead;
         }
         Some(AlterShareGroupOffsetsRequestPartition { partition_index: source.partition, start_offset: start_offset? })
     });

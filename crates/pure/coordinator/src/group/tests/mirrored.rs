@@ -13,7 +13,7 @@ fn source(offset: i64, high_watermark: i64) -> MirroredOffset {
         partition: 0,
         offset: Some(Offset(offset)),
         safe: Offset(offset),
-        may_be_ahead: None,
+        may_be_ahead: false,
         metadata: "m".into(),
         topic_id: topic_id(1),
         high_watermark: Offset(high_watermark),
@@ -151,15 +151,19 @@ fn a_copy_stays_between_the_safe_offset_and_the_sources() {
 #[test]
 fn a_copy_that_may_be_ahead_is_known_as_such_after_a_failover() {
     let mut bench = Bench::new();
-    for (may_be_ahead, offset, expected) in
-        [(None, 20, false), (Some(true), 20, true), (None, 30, true), (Some(false), 30, false)]
-    {
+    for (may_be_ahead, offset, expected) in [(false, 20, false), (true, 20, true), (false, 30, true)] {
         assert_eq!(skipped(&mut bench, MirroredOffset { may_be_ahead, ..source(offset, 99) }), None);
         bench.restart();
         let Response::MirroredOffsets(Ok(copies)) = bench.ask(0, Body::MirroredOffsets(&["t1".into()])) else {
             panic!()
         };
         assert_eq!(copies.may_be_ahead, expected);
+    }
+    for (topic, expected) in [("t2", true), ("t1", false)] {
+        bench.ask(0, Body::MirrorCaughtUp(&[topic.into()]));
+        bench.restart();
+        let listed = bench.ask(0, Body::MirroredOffsets(&["t1".into()]));
+        assert!(matches!(listed, Response::MirroredOffsets(Ok(copies)) if copies.may_be_ahead == expected), "{topic}");
     }
 }
 

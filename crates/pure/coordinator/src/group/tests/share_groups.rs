@@ -226,7 +226,7 @@ fn at_source(offset: i64, safe: i64) -> MirroredOffset {
         partition: 0,
         offset: Some(Offset(offset)),
         safe: Offset(safe),
-        may_be_ahead: None,
+        may_be_ahead: false,
         metadata: Box::default(),
         topic_id: topic_id(1),
         high_watermark: Offset(99),
@@ -288,12 +288,18 @@ fn progress_here_yields_only_to_a_reset_or_more_progress_at_the_source() {
 #[test]
 fn a_start_offset_that_may_be_ahead_is_known_as_such_after_a_failover() {
     let mut bench = Bench::new();
-    for (may_be_ahead, here, expected) in [(Some(true), 0, true), (None, 0, true), (Some(false), 20, false)] {
+    for (may_be_ahead, here, expected) in [(false, 0, false), (true, 20, true), (false, 20, true)] {
         bench.mirror(MirroredOffset { may_be_ahead, ..at_source(20, 20) }, here);
         let Response::MirroredOffsets(Ok(copies)) = bench.ask(0, Body::MirroredOffsets(&["t1".into()])) else {
             panic!()
         };
         assert_eq!(copies.may_be_ahead, expected);
+    }
+    for (topic, expected) in [("t2", true), ("t1", false)] {
+        bench.ask(0, Body::MirrorCaughtUp(&[topic.into()]));
+        bench.restart();
+        let listed = bench.ask(0, Body::MirroredOffsets(&["t1".into()]));
+        assert!(matches!(listed, Response::MirroredOffsets(Ok(copies)) if copies.may_be_ahead == expected), "{topic}");
     }
 }
 

@@ -73,7 +73,7 @@ impl Job {
         }
         let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, &self.copies, self.now);
         let copy = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[]).remove(0);
-        self.copies.may_be_ahead = copy.may_be_ahead.unwrap_or(self.copies.may_be_ahead);
+        self.copies.may_be_ahead = copy.may_be_ahead || self.copies.may_be_ahead && !self.checkpoints.has_caught_up();
         self.listed = self.checkpoints.conclude(checkpoint, decision);
         (copy.safe.0, self.listed.iter().max_by_key(|it| it.impact()).cloned())
     }
@@ -158,7 +158,9 @@ fn a_topic_that_had_failed_is_listed_until_it_has_caught_up_with_the_offsets() {
         }
         let is_listed = [(20, 5), (30, 9), (40, 20), (50, 20)].map(|(offset, output)| {
             job.round(offset, output);
-            job.listed.iter().any(|it| it.fault.kind == MirrorFaultKind::Unverified)
+            let is_listed = job.listed.iter().any(|it| it.fault.kind == MirrorFaultKind::Unverified);
+            assert_eq!(job.copies.may_be_ahead, is_listed);
+            is_listed
         });
         assert_eq!(is_listed, [true, true, false, false], "{restarts}");
     }
