@@ -187,7 +187,9 @@ impl Snapshots {
         let is_part =
             |run: &Run| Some(run.ended_at) > previous_end && (run.ended_at >= start.started_at || is_alike(run));
         let is_end = |run: &Run| run.has_last && run.ended_at >= newest.started_at.max(started_at);
-        let has_both_ends = first.is_some() && self.runs.values().any(is_end);
+        // Whatever came before it, a run that continues after an end has the start of the next snapshot.
+        let has_start = first.is_some() || start.first_marker == Marker::Unmarked && started_at > start.started_at;
+        let has_both_ends = has_start && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
         Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker })
     }

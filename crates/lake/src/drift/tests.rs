@@ -492,6 +492,28 @@ fn the_rest_of_a_snapshot_that_an_earlier_release_began_is_not_a_whole_one() {
 }
 
 #[test]
+fn a_run_that_may_continue_a_snapshot_of_an_earlier_release_includes_the_next_one() {
+    let mut source = Source { name: ("collection", "c"), ..Source::new(2) };
+    source.stream("c", &[0, 2, 4, 5]);
+    let mut table = Table { drift: Drift::unobserved(0..2), ..source.synced() };
+    assert_eq!(source.repair(&mut table, &[0, 2, 5]), Ok(vec![0, 2, 5]));
+}
+
+#[test]
+fn a_snapshot_that_has_lost_events_confirms_no_later_one() {
+    let mut source = Source::new(2);
+    source.stream("c", &[9]);
+    source.snapshot(&[0, 1, 2]);
+    let mut table = source.synced();
+    let lost_from = Position { partition: 1, offset: 1, timestamp: 1003 };
+    table.change(|tracker, _| tracker.rewind(Failover, lost_from, 2));
+    // The second snapshot's event for row 1 has not arrived yet.
+    source.snapshot(&[0, 2]);
+    source.sync(&mut table);
+    assert_eq!(table.prune(), Err(NoSnapshot::Unconfirmed));
+}
+
+#[test]
 fn a_gap_in_one_partition_spoils_the_snapshot() {
     let mut source = Source::new(2);
     source.snapshot(&[1, 0, 2, 4, 3]);

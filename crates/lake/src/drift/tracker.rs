@@ -70,6 +70,8 @@ impl Tracker {
             mark.at.offset = mark.at.offset.min(at.offset);
         }
         self.drift.snapshots.forget_partition(at.partition);
+        // The lost records may have been part of these, so they can no longer confirm that a row is gone.
+        self.drift.finished.clear();
         self.schemas.rewind(|partition| if partition == at.partition { at.offset } else { i64::MAX });
         self.known_changes = self.schemas.changes();
         // After a failover, a new generation tells the rows apart.
