@@ -133,6 +133,9 @@ pub(crate) struct Drift {
     /// Whether a live row may be within the [`Boundary`]. Only reading the rows can clear it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_stale_rows: bool,
+    /// Whether a row may be from an earlier release, which did not record whether its topic combines source tables.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_unobserved_rows: bool,
     /// The dismissed problems that are not marks, because they follow from the table's columns.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) accepted: BTreeSet<Cause>,
@@ -165,6 +168,7 @@ impl Drift {
     pub(crate) fn unobserved(partitions: impl Iterator<Item = i32>) -> Self {
         let mut drift = Self::default();
         partitions.for_each(|partition| drift.snapshots.set_unobserved(partition));
+        drift.has_unobserved_rows = !drift.snapshots.is_empty();
         drift
     }
 
@@ -209,7 +213,7 @@ impl Drift {
         (self.marks, self.has_stale_rows) = (Vec::new(), false);
         // The rest of a snapshot that is under way must not pass for a whole one.
         if self.finished_snapshot().is_some() {
-            *self = self.emptied();
+            *self = Self { has_unobserved_rows: self.has_unobserved_rows, ..self.emptied() };
         }
     }
 
@@ -250,6 +254,7 @@ impl Drift {
         if earlier.finished_snapshot().is_some() && self.boundary() == earlier.boundary() {
             self.snapshots.forget();
             self.reused.clear();
+            self.has_unobserved_rows = false;
         }
     }
 

@@ -54,6 +54,7 @@ mod retention;
 mod rewrite;
 mod rollback;
 mod serve;
+mod source_tables;
 mod statistics;
 mod store;
 mod stored_rows;
@@ -93,7 +94,7 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
     | TableAction::Rewrite(options::TableRewrite { place, .. })
     | TableAction::List { place }
     | TableAction::Resume { change: options::TableChange { place, .. }, .. }
-    | TableAction::Prune(options::TableChange { place, .. })
+    | TableAction::Prune { change: options::TableChange { place, .. }, .. }
     | TableAction::Dismiss(options::TableChange { place, .. })
     | TableAction::Delete(options::TableChange { place, .. })) = &command.action;
     let timeout = matches!(command.action, TableAction::List { .. }).then_some(target.options.retry_for);
@@ -115,8 +116,9 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
         TableAction::Resume { change, keep_offsets } => {
             resume::run(&*catalog, &find(change, "resume").await?, *keep_offsets, target, consent(change)).await
         }
-        TableAction::Prune(change) => {
-            prune::prune(&*catalog, &find(change, "prune").await?, target, consent(change)).await
+        TableAction::Prune { change, registry } => {
+            let source = (&**target, crate::registry(registry.as_deref())?);
+            prune::prune(&*catalog, &find(change, "prune").await?, source, consent(change)).await
         }
         TableAction::Dismiss(change) => {
             prune::dismiss(&*catalog, &find(change, "change").await?, consent(change)).await

@@ -49,7 +49,14 @@ pub enum TableAction {
     /// finished and be synced. In an append table, they are the rows whose records were lost in a mirror failover. The
     /// command shows how many rows it will delete and asks for confirmation.
     #[command(after_help = format!("Examples:\n  milena table prune orders_latest --warehouse ./lake\n\n{EXIT_CODES}"))]
-    Prune(TableChange),
+    Prune {
+        #[command(flatten)]
+        change: TableChange,
+        /// Use the schema registry at this URL instead of the _schemas topic [default: schema.registry.url from
+        /// --command-config]
+        #[arg(long, value_name = "URL")]
+        registry: Option<String>,
+    },
     /// Stop reporting a table's problems, and keep the table as it is
     ///
     /// Later problems are reported again. The command lists the problems and asks for confirmation.

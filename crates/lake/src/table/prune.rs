@@ -1,6 +1,9 @@
 //! `milena table prune` and `milena table dismiss`, which end a table's problems by deleting or by keeping its rows.
 
-use std::io::{self, Write as _};
+use std::{
+    io::{self, Write as _},
+    sync::Arc,
+};
 
 use anyhow::{Result, bail};
 use client::{Cluster, cluster::Topic};
@@ -8,6 +11,7 @@ use roaring::RoaringBitmap;
 use serde_json::{Value, json};
 use tools_common::{
     human::{self, counted},
+    schemas::Urls,
     table_problem::{Cause, Kind, Problem},
     target::Target,
 };
@@ -18,15 +22,19 @@ use super::{
     keyed::{Keyed, Resources, Selection},
     list::{self, Consent},
     problems::{self, Report},
+    source_tables::{self, SourceTables},
     upkeep::Sizes,
 };
-use crate::{rows::change::Mode, sql};
+use crate::{drift::NoSnapshot, rows::change::Mode, sql};
 
 /// How often a change is planned again after a writer has committed first.
 const ATTEMPTS_MAX: usize = 50;
 
 /// It only deletes rows, for which these sizes do not matter.
 const MEMORY_BYTES: usize = 256 << 20;
+
+/// The cluster, and the value of `--registry`.
+type Source<'a> = (&'a Target, Option<Urls>);
 
 /// The rows to delete, and for a snapshot, the timestamp of its last event.
 fn selection(table: &Table, offsets: &Offsets, partitions: usize) -> Result<(Selection, Option<i64>), TableError> {
@@ -42,15 +50,34 @@ fn selection(table: &Table, offsets: &Offsets, partitions: usize) -> Result<(Sel
 }
 
 /// The rows to delete, and the number of partitions for which that holds.
-async fn plan(table: &Table, offsets: &Offsets, target: &Target) -> Result<(Selection, usize)> {
+async fn plan(table: &Table, offsets: &Offsets, source: Source<'_>) -> Result<(Selection, usize)> {
     let (planned, ended_at) = selection(table, offsets, offsets.partitions())?;
     let Some(ended_at) = ended_at else { return Ok((planned, offsets.partitions())) };
-    let cluster = Cluster::connect(target.options.clone().with_failover()).await?;
+    let cluster = Cluster::connect(source.0.options.clone().with_failover()).await?;
     let topic = list::topic_of(table, &cluster).await?;
     table.check_not_stopped()?;
     table.check(&topic)?;
     check_synced(&table.name, offsets, ended_at, &cluster, &topic).await?;
-    Ok((selection(table, offsets, topic.partitions.len())?.0, topic.partitions.len()))
+    let planned = selection(table, offsets, topic.partitions.len())?.0;
+    if offsets.drift.has_unobserved_rows {
+        check_single_source(&table.name, &topic, source).await?;
+    }
+    Ok((planned, topic.partitions.len()))
+}
+
+/// The snapshot of one source table does not replace the rows of another.
+async fn check_single_source(name: &str, topic: &Topic, (target, registry): Source<'_>) -> Result<()> {
+    let engine = Arc::new(sql::Engine::new(MEMORY_BYTES as u64, options::Sample::Ends, false)?.for_tables());
+    let user = sql::User::connect(engine, target.options.clone(), registry).await?;
+    match source_tables::count(&user, topic, name).await? {
+        SourceTables::AtMostOne => Ok(()),
+        SourceTables::Several => {
+            bail!("cannot prune table '{name}': {}; `milena table dismiss` keeps its rows", NoSnapshot::SeveralTables)
+        }
+        SourceTables::Unknown => {
+            bail!("cannot prune table '{name}': its topic's events cannot be decoded; specify their --registry")
+        }
+    }
 }
 
 /// The last event of a snapshot says nothing about the events in other partitions.
@@ -125,7 +152,7 @@ fn may_have_rows(table: &Table, offsets: &Offsets) -> Result<bool, TableError> {
     Ok(if table.mode()?.is_keyed() { offsets.drift.has_stale_rows } else { offsets.drift.has(Cause::Failover) })
 }
 
-pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, target: &Target, consent: Consent) -> Result<()> {
+pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, source: Source<'_>, consent: Consent) -> Result<()> {
     let (name, offsets, manifests) = (&table.name, Offsets::of(&table.metadata)?, Manifests::default());
     let result = |rows: u64, needed: bool, done: bool| {
         let topic = table.topic();
@@ -135,7 +162,7 @@ pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, target: &Target,
         let text = format!("Table {name} has no rows to prune. No changes were made.");
         return consent.print(&result(0, false, false), &text);
     }
-    let (planned, partitions) = plan(table, &offsets, target).await?;
+    let (planned, partitions) = plan(table, &offsets, source).await?;
     let base = Base { catalog, manifests: &manifests, table };
     let mut keyed = Keyed::new(Resources::new(Sizes::new(MEMORY_BYTES)));
     let rows = count(&keyed.select(base, &planned, usize::MAX).await?);

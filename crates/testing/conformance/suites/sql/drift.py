@@ -86,6 +86,26 @@ def crashed_snapshot(site: Site) -> None:
     both_read(str(site.home / "lake/kafka/spread_latest"), [{"id": key} for key in range(5)])
 
 
+def upgraded_table(site: Site) -> None:
+    """A snapshot has only one source table, and release 0.2.0 has not recorded whether the topic has others."""
+
+    def of_table(table: str, op: str, key: int, marker: str = "false") -> Record:
+        source = {"snapshot": marker, "lsn": 1, "table": table}
+        return plain({"after": {"id": key}, "source": source, "op": op}, f'{{"id":{key}}}')
+
+    for topic, other, code in [("single", "a", 0), ("sharded", "b", 1)]:
+        site.create(topic)
+        site.write(topic, [of_table("a", "c", 1), of_table("a", "c", 2), of_table(other, "c", 3)])
+        sync(site, topic, "--mode", "debezium", *PLACE)
+        for file in (site.home / f"lake/kafka/{topic}_latest/metadata").glob("*.metadata.json"):
+            text = file.read_text().replace('"milena.drift"', '"unknown"')
+            file.write_text(text.replace(r"\"current_at\"", r"\"key_fields\":[\"id\"],\"current_at\""))
+        site.write(topic, [of_table("a", "r", 1, "first"), of_table("a", "r", 2, "last")])
+        expect("a snapshot of one table", causes(site, topic), ["not_in_snapshot"])
+        found, _, said = site.attempt("table", "prune", f"{topic}_latest", "--yes", *PLACE)
+        expect(said, (found, "several source tables" in said), (code, bool(code)))
+
+
 def append_table(site: Site) -> None:
     site.create("logged")
     site.write("logged", snapshot(1, 2, 3) + snapshot(1, 2))
@@ -152,6 +172,7 @@ def problems(outer: Site) -> str:
         expired_snapshot(site)
         recreated_topic(site)
         crashed_snapshot(site)
+        upgraded_table(site)
         append_table(site)
         numbers_as_text(site)
         other_causes(site)
