@@ -23,7 +23,7 @@ use std::{
 
 use protocol::{
     records::{StoredBatch, next_stored},
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
 };
 
@@ -45,6 +45,7 @@ mod giving_up;
 mod markers;
 mod merge;
 mod reports;
+mod salvage;
 
 pub use reports::{OpenTransaction, TransactionReport, UncommittedTransaction};
 
@@ -82,6 +83,8 @@ pub struct Repair {
     given_up: Vec<OffsetRange>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
     ambiguous: Vec<(ProducerId, Offset)>,
+    /// The producers whose transactions are kept, by the offset at which they were [settled](Log::settle).
+    settled: SortedMap<Offset, SortedSet<ProducerId>>,
     /// Whether the added batches may have aborted records.
     may_have_aborted: bool,
     /// The added transaction markers, by producer and offset.
@@ -404,6 +407,7 @@ impl Log {
             given_up: Vec::new(),
             presumed_aborted: Vec::new(),
             ambiguous: Vec::new(),
+            settled: SortedMap::new(),
             may_have_aborted: false,
             markers: SortedMap::new(),
             contradicts_state: false,

@@ -71,7 +71,7 @@ fn producers(partition: &Partition, now: Now) -> PartitionResponse<'static> {
 }
 
 fn transactions(partition: &Partition, offsets: &OffsetRange) -> Result<PartitionResponse<'static>, ErrorCode> {
-    if offsets.is_empty() {
+    if offsets.end < offsets.start {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let report = partition.transaction_report(offsets).map_err(|error| error.code())?;

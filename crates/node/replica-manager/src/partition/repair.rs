@@ -156,6 +156,16 @@ impl Partition {
         inner.log.give_up(repair, offsets, reports, inner.role.high_watermark())
     }
 
+    /// See [`Log::settle`].
+    pub(crate) fn settle(
+        &self,
+        repair: &mut Repair,
+        offset: Offset,
+        reports: &[TransactionReport],
+    ) -> Result<(), CleanError> {
+        self.lock_log().log.settle(repair, offset, reports)
+    }
+
     /// See [`Log::transaction_report`].
     ///
     /// # Errors

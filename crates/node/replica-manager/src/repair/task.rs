@@ -13,7 +13,9 @@ use protocol::{
 };
 use replication::repair::{Mode, Response, Search, Source, Wanted};
 use server_common::logging::join_bounded;
-use storage::{AppendError, Checkpoint, CleanError, DiskError, Log, NextRepair, Repair, TransactionScan};
+use storage::{
+    AppendError, Checkpoint, CleanError, DiskError, Log, NextRepair, Repair, TransactionReport, TransactionScan,
+};
 
 use super::{
     Context, Discards, Work, coalesce,
@@ -380,23 +382,43 @@ impl Task {
                 .min_by_key(|it| it.start)
             && partition.with_log(|log| Ok(log.can_give_up(repair, &offsets)))?
         {
-            let mut asked = (inquiry.take().filter(|asked| asked.offsets == offsets))
-                .unwrap_or_else(|| Inquiry::send(cx, partition, &self.sources.reachable, offsets.clone()));
-            if let Some(at) = asked.poll(cx) {
-                *inquiry = Some(asked);
-                return Err(Pause::Until(at));
-            }
-            if let Some((broker, reason)) = asked.failed.first() {
-                tracing::warn!(
-                    target: LOG_TARGET, ?partition, %broker, reason,
-                    "cannot fetch the transactions for a discard"
-                );
-                round.brokers.insert(*broker);
-                break;
-            }
-            partition.give_up(repair, offsets, &asked.reports).map_err(|error| self.pause_after(error))?;
+            let Some(reports) = self.inquire(inquiry, &offsets, &mut round.brokers, cx)? else { break };
+            partition.give_up(repair, offsets, &reports).map_err(|error| self.pause_after(error))?;
         }
         Ok(())
+    }
+
+    /// Finds out which of the salvaged transactions the other replicas keep. Returns whether they have all responded.
+    fn settle(&self, round: &mut Round, cx: &Context<'_>) -> Result<bool, Pause> {
+        let Attempt { repair, inquiry, .. } = round.attempt.as_mut().expect("there is an attempt");
+        while let Some(offset) = repair.unsettled().map_err(|error| self.pause_after(error))? {
+            let Some(reports) = self.inquire(inquiry, &(offset..offset), &mut round.brokers, cx)? else {
+                return Ok(false);
+            };
+            self.partition.settle(repair, offset, &reports).map_err(|error| self.pause_after(error))?;
+        }
+        Ok(true)
+    }
+
+    /// The reports of all other replicas about `offsets`. `None` if one has failed, which is added to `awaited`.
+    fn inquire(
+        &self,
+        inquiry: &mut Option<Inquiry>,
+        offsets: &OffsetRange,
+        awaited: &mut SortedSet<BrokerId>,
+        cx: &Context<'_>,
+    ) -> Result<Option<Vec<TransactionReport>>, Pause> {
+        let partition = &self.partition;
+        let mut asked = (inquiry.take().filter(|asked| asked.offsets == *offsets))
+            .unwrap_or_else(|| Inquiry::send(cx, partition, &self.sources.reachable, offsets.clone()));
+        if let Some(at) = asked.poll(cx) {
+            *inquiry = Some(asked);
+            return Err(Pause::Until(at));
+        }
+        let Some((broker, reason)) = asked.failed.first() else { return Ok(Some(asked.reports)) };
+        tracing::warn!(target: LOG_TARGET, ?partition, %broker, reason, "cannot fetch the transactions for a discard");
+        awaited.insert(*broker);
+        Ok(None)
     }
 
     /// Installs what a search has found, or moves on.
@@ -406,15 +428,18 @@ impl Task {
             repair.accept_own_gaps().map_err(|error| self.pause_after(error))?;
         }
         self.discard(round, cx)?;
-        let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
-        let mut missing = [&repair.remaining(), repair.given_up()].concat();
-        missing.sort_by_key(|offsets| offsets.start);
+        let Attempt { repair, .. } = round.attempt.as_ref().expect("there is an attempt");
         // Salvaged records may be outdated, so they only go in as a part of a complete discard.
         let is_discarded =
             |lost: &OffsetRange| round.discards.offsets.iter().any(|it| !intersection(it, lost).is_empty());
+        let is_ready =
+            repair.has_progress() && !repair.remaining().iter().any(is_discarded) && self.settle(round, cx)?;
+        let Attempt { repair, search, replacing, .. } = round.attempt.as_mut().expect("there is an attempt");
+        let mut missing = [&repair.remaining(), repair.given_up()].concat();
+        missing.sort_by_key(|offsets| offsets.start);
         if !repair.ambiguous().is_empty() && !repair.given_up().iter().all(|it| round.discards.is_forced(it)) {
             round.ambiguous.extend(repair.ambiguous().iter().map(|(_, first_offset)| *first_offset));
-        } else if repair.has_progress() && !repair.remaining().iter().any(is_discarded) {
+        } else if is_ready {
             // The round then returns to what is left of the segment.
             self.install(repair, cx)?;
             round.attempt = None;
@@ -507,11 +532,11 @@ impl Task {
                 "the discard was forced, so a transaction whose marker may be lost ends with its producer's next one"
             );
         }
-        for (producer, first_offset) in omitted {
+        for (producer, offsets) in omitted {
             tracing::warn!(
                 target: LOG_TARGET,
-                ?partition, %producer, %first_offset,
-                "the discard omitted a transaction that only an outdated copy has, because it may have been aborted"
+                ?partition, %producer, first_offset = %offsets.start,
+                "the discard omitted a transaction, because no in-sync replica shows that it was committed"
             );
         }
         let (segment, remaining) = (repair.offsets().start, repair.remaining());

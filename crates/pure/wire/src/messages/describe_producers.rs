@@ -17,7 +17,8 @@ pub struct DescribeProducersRequest<'a> {
     /// has the transactions at those offsets instead of the producers.
     #[field(tag = 20000, default = Offset(-1))]
     pub discard_start: Offset,
-    /// Milena's own: the offset after the last one; -1 if not given.
+    /// Milena's own: the offset after the last one; -1 if not given. An empty range asks how the transactions end that
+    /// are open there.
     #[field(tag = 20001, default = Offset(-1))]
     pub discard_end: Offset,
 }

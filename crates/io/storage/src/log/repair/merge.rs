@@ -4,17 +4,14 @@ use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{
     records::{BatchBuilder, BatchHeader, Compression, builder::empty_batch},
-    types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp},
+    types::{LeaderEpoch, Offset, Timestamp},
 };
 
-use super::{Piece, Repair};
+use super::{Repair, salvage::Transaction};
 use crate::{
     compaction::{CleanError, CleanedGroup, GroupWriter, Pace},
     disk::{DiskFile, Open, TolerantFile},
-    log::{
-        preserve::{copy_out, corrupt_path},
-        undecided::{OpenTransactions, track_open},
-    },
+    log::preserve::{copy_out, corrupt_path},
     names::Kind,
     scan::{
         Flaw, Step, Walk,
@@ -26,9 +23,6 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// A sync of a whole segment at once would delay the syncs that clients wait for.
 const SYNC_BYTES: u64 = 8 << 20;
-
-/// A producer, and the offsets within which its batches belong to one transaction.
-type Transaction = (ProducerId, OffsetRange);
 
 struct Merge<'a> {
     repair: &'a Repair,
@@ -59,55 +53,6 @@ impl Repair {
             writer.discard();
             if self.cancelled.load(Ordering::Acquire) { CleanError::Aborted } else { error }
         })
-    }
-
-    /// The producer and first offset of each added transaction that [`write`](Self::write) leaves out.
-    ///
-    /// # Errors
-    /// The added batches cannot be read.
-    pub fn omitted_transactions(&self) -> Result<Vec<(ProducerId, Offset)>, CleanError> {
-        let mut omitted = Vec::new();
-        for hole in &self.holes {
-            for (id, offsets) in self.undecided_transactions(hole)? {
-                let mut pieces = self.pieces.range(..offsets.end).filter(|(_, piece)| piece.end > offsets.start);
-                omitted.extend(pieces.any(|(_, piece)| self.may_lack_markers(piece)).then_some((id, offsets.start)));
-            }
-        }
-        Ok(omitted)
-    }
-
-    /// Whether the source of `piece` may still have aborted records whose markers this log has purged.
-    fn may_lack_markers(&self, piece: &Piece) -> bool {
-        piece.cleaned < self.purged
-    }
-
-    /// The transactions among the batches that a discard has added to `hole` that have no marker there, and may have
-    /// none after it.
-    ///
-    /// An outdated source may still have aborted records whose marker this log has purged. They would share the outcome
-    /// of the producer's next transaction.
-    fn undecided_transactions(&self, hole: &Hole) -> Result<Vec<Transaction>, CleanError> {
-        let mut pieces = self.pieces.range(hole.offsets.clone()).peekable();
-        let is_discarded = self.discards.iter().any(|it| it.start < hole.offsets.end && hole.offsets.start < it.end);
-        let Some((spool, _)) = self.spool.as_ref().filter(|_| is_discarded && self.has_gaps()) else {
-            return Ok(Vec::new());
-        };
-        let (mut undecided, mut open) = (Vec::new(), OpenTransactions::new());
-        while let Some((_, piece)) = pieces.next() {
-            let mut walk = Walk::headers(&**spool, piece.positions.start, piece.positions.end);
-            while let Step::Batch(found) = walk.step()? {
-                track_open(&mut open, &found.header);
-            }
-            // Another source may have purged a marker too.
-            let is_continued = pieces.peek().is_some_and(|(start, next)| {
-                **start == piece.end && (next.source == piece.source || next.purged <= piece.end)
-            });
-            if !is_continued {
-                let open = std::mem::take(&mut open).into_iter().filter(|_| piece.end < self.purged);
-                undecided.extend(open.map(|(id, start)| (id, start..piece.end)));
-            }
-        }
-        Ok(undecided)
     }
 }
 

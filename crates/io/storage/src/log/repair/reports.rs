@@ -4,15 +4,19 @@
 //! last intact transaction index, or records of a transaction that this one has compacted away.
 
 use protocol::{
-    sorted::SortedMap,
+    records::RecordBatch,
+    sorted::{SortedMap, SortedSet},
     types::{Offset, OffsetRange, ProducerEpoch, ProducerId},
 };
 
 use crate::{
     disk::DiskError,
     log::{Log, ReadError},
-    producer_state::ProducerStates,
-    scan::{Flaw, chain::Hole},
+    producer_state::{Marker, ProducerStates},
+    scan::{
+        Flaw,
+        chain::{Expected, Hole, Link},
+    },
     segment::Segment,
 };
 
@@ -50,6 +54,29 @@ pub struct UncommittedTransaction {
     pub abort_offset: Option<Offset>,
 }
 
+/// What comes first in a log after an offset at which a transaction is open.
+#[derive(Clone, Debug)]
+pub(super) enum Ending {
+    /// A control batch that compaction has emptied is no commit.
+    Marker {
+        at: Offset,
+        is_commit: bool,
+    },
+    Hole(OffsetRange),
+    /// The end of the log.
+    Ongoing,
+}
+
+impl Ending {
+    pub(super) fn offset(&self) -> Offset {
+        match self {
+            Self::Marker { at, .. } => *at,
+            Self::Hole(offsets) => offsets.start,
+            Self::Ongoing => Offset(i64::MAX),
+        }
+    }
+}
+
 impl UncommittedTransaction {
     pub(super) fn includes(&self, producer_id: ProducerId, offset: Offset) -> bool {
         let has_ended = self.abort_offset.is_some_and(|end| end < offset);
@@ -64,10 +91,18 @@ impl TransactionReport {
         let lists = open.zip(self.uncommitted.as_ref());
         lists.is_some_and(|(open, uncommitted)| !uncommitted.iter().any(|it| it.includes(producer_id, open.last_batch)))
     }
+
+    /// Whether the producer's transaction at the start of the offsets has no marker yet.
+    pub(super) fn is_ongoing(&self, producer_id: ProducerId) -> bool {
+        self.open.iter().any(|open| open.producer_id == producer_id && open.is_indexed)
+            && self.uncommitted.iter().flatten().any(|it| it.producer_id == producer_id && it.abort_offset.is_none())
+    }
 }
 
 impl Log {
     /// What this log knows about the transactions at `offsets`. Reads the headers since the oldest one began.
+    ///
+    /// For an empty range, it reads on to their markers, so that only those without one count as ongoing.
     ///
     /// # Errors
     /// The log is offline, or cannot be read now.
@@ -76,9 +111,79 @@ impl Log {
         // This may find more holes.
         let open = self.check_disk_result(self.possibly_open(offsets.start))?;
         let is_in_log = self.local_start() <= offsets.start && offsets.end <= self.end;
+        if is_in_log && offsets.is_empty() {
+            return self.report_endings(open, offsets.start);
+        }
         let known = self.uncommitted(offsets).ok().filter(|(_, unindexed)| is_in_log && unindexed.is_none());
         let uncommitted = known.map(|(list, _)| list).filter(|list| list.len() <= UNCOMMITTED_MAX);
         Ok(TransactionReport { open, uncommitted, is_compacted: self.was_compacted() })
+    }
+
+    fn report_endings(&self, mut open: Vec<OpenTransaction>, offset: Offset) -> Result<TransactionReport, ReadError> {
+        let producers = open.iter().map(|open| open.producer_id).collect();
+        let endings = self.check_disk_result(self.endings(producers, offset, offset))?;
+        let at_hole = endings.values().find_map(|ending| match ending {
+            Ending::Hole(offsets) if !offsets.is_empty() => Some(self.transaction_report(offsets)),
+            _ => None,
+        });
+        let (at_hole, mut uncommitted) = (at_hole.transpose()?.unwrap_or_default(), Vec::new());
+        for OpenTransaction { producer_id, last_batch, is_indexed, .. } in &mut open {
+            let listed = |abort_offset| UncommittedTransaction {
+                producer_id: *producer_id,
+                first_offset: *last_batch,
+                abort_offset,
+            };
+            match endings[&*producer_id] {
+                Ending::Marker { at, is_commit } => uncommitted.extend((!is_commit).then(|| listed(Some(at)))),
+                Ending::Ongoing => uncommitted.push(listed(None)),
+                // A discard of the hole commits it on the same evidence. Compaction removes aborted records.
+                Ending::Hole(_) => {
+                    *is_indexed &= *last_batch < self.first_dirty() || at_hole.proves_commit(*producer_id)
+                }
+            }
+        }
+        Ok(TransactionReport { open, uncommitted: Some(uncommitted), is_compacted: self.was_compacted() })
+    }
+
+    /// How the transactions of `open` producers continue from `offset` on. Passes the known holes below `holes_from`.
+    pub(super) fn endings(
+        &self,
+        mut open: SortedSet<ProducerId>,
+        offset: Offset,
+        holes_from: Offset,
+    ) -> Result<SortedMap<ProducerId, Ending>, DiskError> {
+        let mut hole = self.damage().into_iter().map(|hole| hole.offsets).find(|hole| hole.end > holes_from);
+        let mut endings = SortedMap::new();
+        'log: for segment in self.segments.iter().filter(|segment| segment.next_offset > offset) {
+            let Some(place) = segment.locate(&self.shared, &self.dir, offset)? else { continue };
+            let (file, view) = (segment.file(&self.shared, &self.dir)?, segment.view(Expected::HEADERS_ONLY));
+            let mut chain = view.chain(&self.shared, &self.dir, &*file, place.into())?;
+            loop {
+                let found = match chain.step()? {
+                    Link::Batch(found) => found,
+                    Link::Hole(new) => {
+                        hole = hole.into_iter().chain([new.offsets.clone()]).min_by_key(|hole| hole.start);
+                        segment.add_hole(&self.shared, &self.dir, new);
+                        break 'log;
+                    }
+                    Link::End | Link::Torn { .. } => break,
+                };
+                let (header, at) = (&found.header, found.header.base_offset);
+                if open.is_empty() || hole.as_ref().is_some_and(|hole| hole.start <= at) {
+                    break 'log;
+                } else if header.resets_producers() {
+                    let ended = std::mem::take(&mut open).into_iter();
+                    endings.extend(ended.map(|id| (id, Ending::Marker { at, is_commit: false })));
+                } else if header.attributes.is_control() && open.remove(&header.producer_id) {
+                    let bytes = chain.read(&found)?;
+                    let marker = RecordBatch::new(&bytes).filter(RecordBatch::crc_is_valid);
+                    let is_commit = marker.as_ref().and_then(Marker::of).is_some_and(|marker| marker.commit);
+                    endings.insert(header.producer_id, Ending::Marker { at, is_commit });
+                }
+            }
+        }
+        endings.extend(open.into_iter().map(|id| (id, hole.clone().map_or(Ending::Ongoing, Ending::Hole))));
+        Ok(endings)
     }
 
     fn possibly_open(&self, offset: Offset) -> Result<Vec<OpenTransaction>, DiskError> {

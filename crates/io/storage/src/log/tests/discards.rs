@@ -218,3 +218,78 @@ fn an_empty_log_reports_that_it_knows_nothing() {
     let log = Node::new(&FaultDisk::new(1)).open(small());
     assert_eq!(log.transaction_report(&(Offset(3)..Offset(5))), Ok(crate::TransactionReport::default()));
 }
+
+/// Writes `script` with one batch in each segment, and deletes those at `lost`.
+fn open_without(script: &[Step], lost: &[i64]) -> (Node, Log) {
+    let config = LogConfig { segment_bytes: 1, ..config() };
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(config);
+    let mut sequences = [0.., 0.., 0..];
+    for &(producer, kind) in script {
+        let mut next_record = || record(producer, sequences[producer as usize].next().unwrap(), log.end());
+        let bytes = kind.map_or_else(&mut next_record, |kind| marker(producer, kind));
+        append(&mut log, &bytes).unwrap();
+    }
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    unlink(&node, |name| lost.iter().any(|base| name == format!("{base:020}.log")));
+    let log = open_replicated(&mut node, config);
+    (node, log)
+}
+
+/// Takes the holes from `source` as a discard does, if that has purged everything. Returns the offsets of all records.
+fn salvage(node: &Node, log: &mut Log, source: &Log, batches: &[(OffsetRange, Vec<u8>)]) -> Vec<i64> {
+    log.note_purged(log.end());
+    repair_with(log, |log, repair| {
+        repair.set_discards(&repair.holes());
+        fetch(repair, batches, source);
+        while let Some(offset) = repair.unsettled().unwrap() {
+            log.settle(repair, offset, &[source.transaction_report(&(offset..offset)).unwrap()]).unwrap();
+        }
+    });
+    let headers = content(node, log).batches.into_iter().map(|(_, bytes)| BatchHeader::read(&bytes).unwrap());
+    headers.filter(|it| it.record_count > 0 && !it.attributes.is_control()).map(|it| it.base_offset.0).collect()
+}
+
+proptest! {
+    #[test]
+    fn a_discard_omits_only_those_transactions_of_its_source_that_are_aborted(
+        script in vec((0..3i64, option::of(select(&[ControlRecordType::Commit, ControlRecordType::Abort]))), STEPS),
+        lost in vec(0..STEPS as i64 - 1, 1..8),
+    ) {
+        let ((source_node, mut source), (node, mut log)) = (open_without(&script, &[]), open_without(&script, &lost));
+        let batches = content(&source_node, &mut source).batches;
+        let kept = salvage(&node, &mut log, &source, &batches);
+        let aborted: Vec<_> = outcomes(&script).into_iter().filter(|it| it.2).map(|it| it.1).collect();
+        for (offset, _) in (0..).zip(&script).filter(|(_, (_, kind))| kind.is_none()) {
+            let is_omitted = lost.contains(&offset) && aborted.contains(&offset);
+            prop_assert_eq!(kept.contains(&offset), !is_omitted, "offset {}", offset);
+        }
+    }
+}
+
+#[test]
+fn a_discard_keeps_no_transaction_that_would_get_another_outcome() {
+    let [commit, abort] = [ControlRecordType::Commit, ControlRecordType::Abort].map(Some);
+    // This log has another producer's marker in place of the one that it has purged.
+    let cases = [(abort, commit, false), (commit, abort, false), (commit, commit, true), (commit, None, false)];
+    for (purged, next, is_kept) in cases {
+        let later = next.map_or([(1, commit); 2], |_| [(0, None), (0, next)]);
+        let script = |producer| [[(0, None), (producer, purged)], later, [(2, None), (2, commit)]].concat();
+        let ((source_node, mut source), (node, mut log)) =
+            (open_without(&script(0), &[]), open_without(&script(1), &[0]));
+        log.producers = Default::default();
+        let batches = content(&source_node, &mut source).batches;
+        assert_eq!(salvage(&node, &mut log, &source, &batches).contains(&0), is_kept, "{purged:?}, {next:?}");
+    }
+}
+
+#[test]
+fn a_replica_that_has_lost_a_marker_reports_the_outcome_that_its_index_shows() {
+    for (kind, is_kept) in [(ControlRecordType::Commit, true), (ControlRecordType::Abort, false)] {
+        let script = [(0, None), (1, None), (0, Some(kind)), (1, Some(ControlRecordType::Commit)), (2, None)];
+        let ((source_node, mut source), (node, mut log)) = (open_without(&script, &[2]), open_without(&script, &[0]));
+        let batches = content(&source_node, &mut source).batches;
+        assert_eq!(salvage(&node, &mut log, &source, &batches).contains(&0), is_kept, "{kind:?}");
+    }
+}

@@ -61,6 +61,37 @@ fn after_a_discard_every_replica_has_the_records_that_one_could_not_verify() {
     }
 }
 
+#[test]
+fn replicas_that_copy_the_discard_of_several_segments_keep_its_committed_transactions() {
+    let mut cluster = replicated("86400000");
+    let mut batch = BatchBuilder::new(Compression::NONE).producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
+    for key in [b"a", b"b"] {
+        batch.append(START.wall, Some(key), Some(b"1"), &[]);
+    }
+    let request =
+        ProduceRequest { transactional_id: Some("tx".into()), ..produce_request(-1, &[("t", 0, batch.build())]) };
+    assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
+    let backup = storage::disk::read_file(&cluster.members[0].disk, &segment(0), 1 << 20).expect("a segment");
+    cluster.ask(0, 2, &marker("t", 0, 1, true));
+    ["lost", "b", "b", "b"].into_iter().for_each(|key| write(&mut cluster, 0, key, Some("2")));
+    set_broker_config(&mut cluster, 0, "log.cleaner.backoff.ms", "86400000");
+    (0..3).rev().for_each(|at| _ = cluster.stop(at));
+    for member in &cluster.members {
+        [0, 3].into_iter().for_each(|base| member.disk.unlink(&segment(base)).expect("a segment"));
+    }
+    storage::disk::write_file(&cluster.members[0].disk, &segment(0), &backup).expect("space");
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a loss", |cluster| (0..3).all(|at| state(cluster, at) == Some(RepairState::Lost)));
+    cluster.pass(3000);
+    // The others wait for the replica with the backup, which then discards both segments.
+    for at in [1, 2, 0] {
+        assert_eq!(discard_in(&mut cluster, at, "t", 0..100), ErrorCode::NONE);
+        cluster.pass(100);
+    }
+    discard_lost(&mut cluster);
+    (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [Some("1".to_owned())], "{at}"));
+}
+
 /// Node 3 is stopped, and has a backup from before a tombstone for `b`, which the other nodes have purged.
 fn with_outdated_replica(batches: &[&[(&str, Option<&str>)]]) -> Cluster {
     let mut cluster = replicated("100");
