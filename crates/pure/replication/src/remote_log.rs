@@ -20,6 +20,8 @@
 //!
 //! Source: KIP-405; Kafka `RemoteLogMetadataCache`, `RemoteLogLeaderEpochState`, `RemoteLogManager.RLMExpirationTask`.
 
+use std::cmp::Reverse;
+
 use protocol::{
     codec::{self, Reader},
     hash::murmur2,
@@ -483,6 +485,41 @@ impl Copies {
     /// `None` also if the offset [is disputed](Self::is_disputed).
     #[must_use]
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
+        self.undisputed(epochs, offset).or_else(|| {
+            self.candidates(epochs, offset).next()?;
+            let traced = self.trace(epochs, offset)?;
+            let Serving { copy, until } = self.undisputed(&traced.copy.epochs, offset)?;
+            Some(Serving { copy, until: until.min(traced.until) })
+        })
+    }
+
+    /// Follows the log's history back from its next known epoch to `offset`, and returns a copy that is part of it.
+    ///
+    /// The record before one of the log has no higher epoch. If a copy has it with the same epoch, that copy is the
+    /// log's, because a leader writes each offset once. So is a copy whose rivals all have higher epochs.
+    fn trace(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
+        let (mut most, mut at) =
+            *epochs.iter().find(|(epoch, start)| *start > offset && *epoch != LeaderEpoch::NONE)?;
+        // Whether the log has the epoch `most` at `at`, rather than at most that one.
+        let mut is_exact = true;
+        loop {
+            let last = at.plus(-1);
+            let serving = self.around(last).filter(|copy| copy.serves(epochs, last));
+            let runs = serving.filter_map(|copy| Some((*copy.epochs.iter().rfind(|(_, start)| *start <= last)?, copy)));
+            let runs: Vec<_> = runs.filter(|((epoch, _), _)| *epoch <= most).collect();
+            let &((epoch, _), copy) = runs.iter().max_by_key(|((epoch, start), _)| (*epoch, Reverse(*start)))?;
+            is_exact = is_exact && epoch == most || runs.iter().all(|((other, _), _)| *other == epoch);
+            // With rivals, only the highest possible epoch is known, until one of them has another epoch or begins.
+            let starts = runs.iter().map(|((_, start), copy)| copy.offsets.start.max(*start));
+            let from = if is_exact { copy.epochs[0].1.max(copy.offsets.start) } else { starts.max()? };
+            if from <= offset {
+                return is_exact.then_some(Serving { copy, until: at });
+            }
+            (most, at) = (if is_exact { epoch_at(&copy.epochs, from)? } else { epoch }, from);
+        }
+    }
+
+    fn undisputed(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let Serving { copy, until } = self.candidates(epochs, offset).max_by_key(|Serving { copy, until }| {
             let history = (copy.confirmed_at(epochs, offset).is_some(), epoch_at(&copy.epochs, offset));
             (history, !self.is_corrupt_at(copy, offset), !self.is_missing(copy), self.is_healthy(copy), *until)
@@ -492,8 +529,8 @@ impl Copies {
         (until > offset).then_some(Serving { copy, until })
     }
 
-    /// Whether copies of different leaders have a record at `offset`, and the log has lost the epoch that would show
-    /// which one is its own. The latest leader's need not be, because a second unclean election can restore the other.
+    /// Whether copies of different leaders have a record at `offset`, and neither the log's epochs nor the later copies
+    /// show which one is its own. The latest leader's need not be: a second unclean election can restore the other.
     #[must_use]
     pub fn is_disputed(&self, epochs: Epochs<'_>, offset: Offset) -> bool {
         self.candidates(epochs, offset).next().is_some() && self.serving(epochs, offset).is_none()

@@ -302,3 +302,33 @@ fn a_late_copy_that_disputes_offsets_makes_them_a_gap() {
         assert_eq!(copies.first_gap(&[], Offset(100)..Offset(300)), gap);
     }
 }
+
+#[test]
+fn later_records_show_whose_copy_serves_where_the_epochs_are_unknown() {
+    type Case = (&'static [(i64, i64, &'static [(i32, i64)])], i32, Option<u8>);
+    // More copies besides 1 and 2, which differ from 170 on; the log's epoch at 400; and the copy that serves 180.
+    let cases: [Case; 8] = [
+        (&[(300, 400, &[(5, 300)])], 7, Some(2)),
+        (&[(300, 400, &[(4, 300)])], 7, Some(1)),
+        (&[(300, 400, &[(4, 300), (6, 350)])], 7, Some(1)),
+        (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 5, Some(2)),
+        (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 4, Some(1)),
+        (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 7, None),
+        (&[(300, 350, &[(5, 300)]), (350, 400, &[(5, 350)]), (350, 400, &[(6, 350)])], 7, Some(2)),
+        (&[(300, 400, &[(6, 300)])], 7, None),
+    ];
+    for (later, known, expected) in cases {
+        let mut copies = Copies::default();
+        let rivals = [copy(1, 100..300, &[(4, 100)]), copy(2, 100..300, &[(4, 100), (5, 170)])];
+        let others = (3..).zip(later).map(|(id, &(start, end, epochs))| copy(id, start..end, epochs));
+        for copy in rivals.into_iter().chain(others) {
+            assert!(replay(&mut copies, Record::Began(copy.clone())));
+            assert!(replay(&mut copies, change(copy.id.0[0], Some(State::Copied))));
+        }
+        let known = (LeaderEpoch(known), Offset(400));
+        for epochs in [&[known][..], &[(LeaderEpoch(4), Offset(100)), (LeaderEpoch::NONE, Offset(150)), known]] {
+            assert_eq!(serving(&copies, epochs, 180), expected, "{later:?}, {epochs:?}");
+            assert_eq!(copies.is_disputed(epochs, Offset(180)), expected.is_none(), "{later:?}, {epochs:?}");
+        }
+    }
+}
