@@ -10,6 +10,7 @@
 //! Source: Kafka `LocalLog.deleteSegmentFiles`.
 
 use std::{
+    cell::Cell,
     path::{Path, PathBuf},
     sync::{Arc, Weak},
 };
@@ -171,13 +172,20 @@ impl Files {
                 }
             }
         }
-        if let Some((list, first)) = &self.list {
-            list.release(&self.shared, &self.dir, |listed| listed.retire(*first))?;
-        }
+        let unlist = || {
+            let Some((list, first)) = &self.list else { return Ok(()) };
+            list.release(&self.shared, &self.dir, |listed| listed.retire(*first))
+        };
+        unlist()?;
+        let has_freed_space = Cell::new(false);
         self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
-            Err(error) if error.is_full() => disk.unlink(&path),
+            Err(error) if error.is_full() => disk.unlink(&path).inspect(|()| has_freed_space.set(true)),
             renamed => renamed,
         })?;
+        if has_freed_space.get() {
+            // Such a disk has not saved the list either, and a restart would report these segments as missing.
+            unlist()?;
+        }
         pass_missing(self.shared.disk.sync_dir(&self.dir))?;
         *is_settled = true;
         Ok(())

@@ -155,6 +155,21 @@ fn retention_on_a_full_disk_neither_looks_like_a_loss_nor_hides_one() {
 }
 
 #[test]
+fn retention_records_its_deletions_as_soon_as_they_have_freed_the_space_for_that() {
+    let disk = FaultDisk::new(1);
+    let (node, mut log) = filled(&disk, false);
+    let second = log.segment_bases().nth(1).unwrap();
+    let retired = retire_below(&mut log, second);
+    disk.fill_after(0, u64::MAX);
+    // Nothing can be written or renamed until the segment is deleted.
+    let freed = disk.clone();
+    disk.before_rename("00000000000000000000.log", move || freed.fill_after(0, 2));
+    retired.rename().unwrap();
+    let log = after_power_cut(&node, &disk).open(small());
+    assert_eq!((log.start(), holes(&log)), (second, Vec::new()));
+}
+
+#[test]
 fn a_power_cut_during_compaction_or_truncation_loses_no_seal() {
     let disk = FaultDisk::new(1);
     let (node, mut log) = filled(&disk, true);
