@@ -164,7 +164,8 @@ impl ClusterSnapshot {
 
     pub(crate) fn add_hole(&mut self, id: i32, topic: &str, hole: Range<i64>, state: RepairState) {
         let kind = LogFaultKind::Corrupt { first: hole.start, end: hole.end, is_copied: false };
-        let repair = Some(RepairStatus { state, holes: vec![hole].into(), ambiguous_transactions: None });
+        let repair =
+            Some(RepairStatus { state, holes: vec![hole].into(), ambiguous_transactions: None, is_unexplained: None });
         let fault = LogFault { topic: topic.to_owned(), partition: 0, kind, repair };
         self.status(id).logs.as_mut().unwrap().faults.items.push(fault);
     }

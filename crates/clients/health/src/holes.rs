@@ -32,6 +32,15 @@ pub fn is_lost(fault: &LogFault) -> bool {
     repair_state(fault) == Some(&RepairState::Lost)
 }
 
+/// Whether compaction or retention may have removed some of the lost offsets.
+pub fn is_unexplained(fault: &LogFault) -> bool {
+    fault.repair.as_ref().is_some_and(|repair| repair.is_unexplained == Some(true))
+}
+
+/// What to tell an operator about [such offsets](is_unexplained).
+pub const UNEXPLAINED: &str = "the cause is unknown: if an earlier compaction or retention removed these offsets, \
+                               discarding them loses nothing, but deleted files look the same";
+
 fn all_holes(fault: &LogFault) -> Option<&[Range<i64>]> {
     let holes = &fault.repair.as_ref()?.holes;
     (holes.omitted == 0 && !holes.items.is_empty()).then_some(&holes.items)

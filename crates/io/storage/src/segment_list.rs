@@ -16,6 +16,7 @@
 //! hole 9223372036854775807 0 0 0 0 skipped <offset>   the last hole that the producer state has skipped
 //! hole 9223372036854775807 0 0 0 0 lost <base> <crc>  a batch in a hole, whose header a partial repair has removed
 //! hole 9223372036854775807 0 0 0 0 unverified <start> a log start that may hide a loss
+//! hole 9223372036854775807 0 0 0 0 unlisted <offset>  the log ended here when it was last opened without a list
 //! hole 9223372036854775807 0 0 0 0 truncated <count>  how often the log was truncated
 //! hole 9223372036854775807 0 0 0 0 trust <bounded from> <exact from> <from> <to>
 //!                                                     replaces the first two numbers of `epochs`, except in that range
@@ -87,6 +88,8 @@ pub(crate) struct Listed {
     pub(crate) skipped_hole: Offset,
     /// See [`Log::verified_start`](crate::Log::verified_start).
     pub(crate) unverified_start: Option<Offset>,
+    /// The segments below were listed as they were found, so nothing shows why offsets were missing from them.
+    pub(crate) unlisted_to: Offset,
     /// See [`Manifest::truncations`](crate::manifest::Manifest::truncations).
     pub(crate) truncations: u64,
     pub(crate) epochs: LeaderEpochs,
@@ -170,7 +173,7 @@ impl Listed {
         (self.active, self.gapless_from) = (None, None);
         self.truncations += 1;
         self.sealed_to = self.sealed_to.min(unsealed).max(self.first);
-        self.purged = self.purged.min(to);
+        (self.purged, self.unlisted_to) = (self.purged.min(to), self.unlisted_to.min(to));
         self.cleaned = self.cleaned.min(Some(to));
         self.source_cleaned = self.source_cleaned.min(to);
     }
@@ -226,6 +229,9 @@ impl Listed {
         if let Some(start) = self.unverified_start {
             _ = write!(text, "\n{EXTENSION_PREFIX}unverified {start}");
         }
+        if self.unlisted_to > Offset::ZERO {
+            _ = write!(text, "\n{EXTENSION_PREFIX}unlisted {}", self.unlisted_to);
+        }
         if self.truncations > 0 {
             _ = write!(text, "\n{EXTENSION_PREFIX}truncated {}", self.truncations);
         }
@@ -275,6 +281,7 @@ impl Listed {
                 ["gapless", from] => listed.gapless_from = Some(offset(from)?),
                 ["skipped", hole] => listed.skipped_hole = offset(hole)?,
                 ["unverified", start] => listed.unverified_start = Some(offset(start)?),
+                ["unlisted", to] => listed.unlisted_to = offset(to)?,
                 ["truncated", count] => listed.truncations = count.parse().ok()?,
                 ["trust", bounded, exact, from, to] => {
                     listed.epoch_trust = parse_trust(bounded, exact, Some((offset(from)?, offset(to)?)))?;
@@ -467,6 +474,11 @@ impl SegmentList {
         self.state.lock().as_ref().map_or(0, |state| state.listed.truncations)
     }
 
+    /// See [`Listed::unlisted_to`].
+    pub(crate) fn unlisted_to(&self) -> Offset {
+        self.state.lock().as_ref().map_or(Offset::ZERO, |state| state.listed.unlisted_to)
+    }
+
     /// Continues the count of the log that this one replaces. The next update saves it.
     pub(crate) fn inherit_truncations(&self, count: u64) {
         if let Some(state) = self.state.lock().as_mut().filter(|state| state.listed.truncations < count) {
@@ -622,6 +634,7 @@ mod tests {
             cleaned: Some(Offset(20)),
             source_cleaned: Offset(40),
             skipped_hole: Offset(11),
+            unlisted_to: Offset(12),
             gapless_from: Some(Offset(31)),
             active: Some((
                 Offset(30),

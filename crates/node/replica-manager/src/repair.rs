@@ -90,6 +90,14 @@ impl Discards {
     }
 }
 
+/// The offsets that a round has not found.
+#[derive(Debug, Default)]
+struct Lost {
+    offsets: Vec<OffsetRange>,
+    /// Whether some of them [may have been removed on purpose](storage::Repair::is_unexplained).
+    is_unexplained: bool,
+}
+
 /// Why offsets cannot be given up: a repair may still find them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotLost;
@@ -176,9 +184,9 @@ impl Repairs {
     }
 
     /// Reports the holes of a log. `lost` replaces them if they are lost.
-    fn publish(&self, partition: &Partition, damage: &[Damage], state: RepairState, lost: Option<&[OffsetRange]>) {
+    fn publish(&self, partition: &Partition, damage: &[Damage], state: RepairState, lost: Option<&Lost>) {
         let holes = damage.iter().map(|hole| hole.offsets.clone()).filter(|offsets| !offsets.is_empty());
-        let holes = coalesce(lost.map_or_else(|| holes.collect(), <[_]>::to_vec));
+        let holes = coalesce(lost.map_or_else(|| holes.collect(), |lost| lost.offsets.clone()));
         let (Some(first), Some(last)) = (holes.first(), holes.last()) else {
             return drop(self.faults.lock().remove(&partition.key()));
         };
@@ -191,8 +199,9 @@ impl Repairs {
         let mut faults = self.faults.lock();
         let unchanged = faults.remove(&partition.key()).and_then(|fault| fault.repair).filter(|it| it.holes == holes);
         let ambiguous_transactions = unchanged.and_then(|repair| repair.ambiguous_transactions);
-        let (topic, repair) =
-            (partition.topic().to_owned(), Some(RepairStatus { state, holes, ambiguous_transactions }));
+        let is_unexplained = lost.map(|lost| lost.is_unexplained);
+        let repair = Some(RepairStatus { state, holes, ambiguous_transactions, is_unexplained });
+        let topic = partition.topic().to_owned();
         faults.insert(partition.key(), LogFault { topic, partition: partition.index(), kind, repair });
     }
 }

@@ -56,6 +56,8 @@ pub enum LogRemedy {
         topic: String,
         partitions: Vec<i32>,
     },
+    /// The offsets may never have been lost.
+    ConsiderOtherCauses,
     /// The brokers have rejected a discard, because it could expose aborted records.
     ResolveAmbiguousTransactions,
     ClearObstacle(DiscardObstacle),
@@ -124,9 +126,11 @@ fn remedies(snapshot: &ClusterSnapshot, problem: &LogProblem, affected: Vec<Brok
         LogCondition::Lost { topic, obstacle: None } => {
             let partitions = distinct(problem.faults.iter().map(|(_, fault)| fault.partition));
             let mut repairs = problem.faults.iter().filter_map(|(_, fault)| fault.repair.as_ref());
+            let is_unexplained = problem.faults.iter().any(|(_, fault)| crate::holes::is_unexplained(fault));
             let was_rejected = repairs.any(|repair| repair.ambiguous_transactions.is_some());
             let steps = [
                 Some(LogRemedy::DiscardLost { topic: topic.clone(), partitions }),
+                is_unexplained.then_some(LogRemedy::ConsiderOtherCauses),
                 was_rejected.then_some(LogRemedy::ResolveAmbiguousTransactions),
             ];
             return steps.into_iter().flatten().map(Remedy::Log).collect();
@@ -175,6 +179,18 @@ mod tests {
         let text = problem.text();
         assert_eq!(text.why.to_string(), "t-0 lacks offsets 5-8 on brokers 1, 2 and 3");
         assert!(text.helps.to_string().contains("`milena topic discard-lost -p 0 t`"), "{}", text.helps);
+    }
+
+    #[test]
+    fn an_unknown_cause_is_reported_as_unknown() {
+        for is_unexplained in [None, Some(false), Some(true)] {
+            let mut cluster = with_hole(&[], RepairState::Lost);
+            let fault = &mut cluster.status(1).logs.as_mut().unwrap().faults.items[0];
+            fault.repair.as_mut().unwrap().is_unexplained = is_unexplained;
+            let text = problems(&cluster)[0].text();
+            let mentions = [text.why, text.helps].map(|sentence| sentence.to_string().contains("unknown"));
+            assert_eq!(mentions, [is_unexplained == Some(true); 2]);
+        }
     }
 
     #[test]

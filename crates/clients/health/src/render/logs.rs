@@ -14,6 +14,7 @@ use tools_common::human;
 use super::{UNKNOWN_FAULT, counted, name, partitions, topics_of, verb, when};
 use crate::{
     DiscardObstacle, Part, Sentence,
+    holes::{UNEXPLAINED, is_unexplained},
     log_faults::{NewLeaderWarning, Unverified, partition_of},
     problems::logs::{LogCondition, LogProblem, LogRemedy},
     sentence::say,
@@ -78,9 +79,10 @@ fn effect(fault: &LogFault) -> String {
         (LogFaultKind::Unknown, _) => format!("has {UNKNOWN_FAULT}"),
         (_, Some(RepairStatus { holes, .. })) if !holes.items.is_empty() => {
             let shown = &holes.items[..holes.items.len().min(LISTED_MAX)];
+            let cause = if is_unexplained(fault) { " (cause unknown)" } else { "" };
             match holes.total() - shown.len() {
-                0 => format!("lacks {}", human::offsets(shown)),
-                more => format!("lacks {} and {}", human::offsets(shown), counted(more, "more range")),
+                0 => format!("lacks {}{cause}", human::offsets(shown)),
+                more => format!("lacks {} and {}{cause}", human::offsets(shown), counted(more, "more range")),
             }
         }
         (LogFaultKind::Corrupt { first, end, .. } | LogFaultKind::Missing { first, end, .. }, _) => {
@@ -123,6 +125,7 @@ pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
                 command
             ]
         }
+        LogRemedy::ConsiderOtherCauses => say![UNEXPLAINED],
         LogRemedy::ResolveAmbiguousTransactions => {
             say!["the last discard was rejected, because the outcome of some transactions is unknown"].then(
                 "trim the partition beyond the lost offsets instead, or add --force, which may expose aborted records",

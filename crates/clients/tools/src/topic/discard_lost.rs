@@ -92,6 +92,8 @@ pub enum DiscardWarning {
     Schemas,
     Transactions,
     Forced,
+    /// The offsets may never have been lost.
+    Unexplained,
     SetAside {
         broker: BrokerId,
         path: String,
@@ -117,6 +119,7 @@ impl fmt::Display for DiscardWarning {
                 "with --force, read_committed consumers may receive records of transactions that were aborted at these \
                  offsets",
             ),
+            Self::Unexplained => f.write_str(holes::UNEXPLAINED),
             Self::SetAside { broker, path } => {
                 write!(f, "broker {broker} has set aside {path}, which may still have these records")
             }
@@ -154,6 +157,9 @@ impl DiscardPlan {
             let mut plan = Self { is_forced, ..Self::of(&topic, &faults).about(Resource::topic(name))? };
             if !plan.losses.is_empty() {
                 plan.warnings = warnings(admin, name).await;
+                let fault = |loss: &Loss| faults.get(loss.broker, name, loss.partition.partition);
+                let is_unexplained = plan.losses.iter().filter_map(fault).any(holes::is_unexplained);
+                plan.warnings.extend(is_unexplained.then_some(DiscardWarning::Unexplained));
                 plan.warnings.extend(is_forced.then_some(DiscardWarning::Forced));
                 plan.warnings.extend(plan.set_aside_files(admin, &topic).await);
             }

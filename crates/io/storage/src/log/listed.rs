@@ -344,7 +344,7 @@ impl Log {
             self.sync.epochs_changed = true;
         }
         if saved.is_none() {
-            listed.first = self.segments[0].base;
+            (listed.first, listed.unlisted_to) = (self.segments[0].base, self.end);
             listed.sealed_to = listed.sealed_to.max(listed.first);
             // A log that ends below that offset may be a backup with keys whose tombstones are gone.
             listed.purged = listed.purged.min(self.end);

@@ -46,6 +46,7 @@ mod markers;
 mod merge;
 mod reports;
 mod salvage;
+mod unexplained;
 
 pub use reports::{OpenTransaction, TransactionReport, UncommittedTransaction};
 

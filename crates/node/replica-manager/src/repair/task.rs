@@ -18,7 +18,7 @@ use storage::{
 };
 
 use super::{
-    Context, Discards, Work, coalesce,
+    Context, Discards, Lost, Work, coalesce,
     inquiry::Inquiry,
     relapses::RELAPSES_MAX,
     sources::{LogEpochs, Polled, Request, Sources},
@@ -76,6 +76,8 @@ struct Round {
     failed: SortedSet<BrokerId>,
     /// The offsets that it has not found.
     missing: Vec<OffsetRange>,
+    /// See [`Lost::is_unexplained`].
+    is_unexplained: bool,
     /// The segments with unverified batches that lack some of those. Their other holes stay, too.
     postponed: Vec<OffsetRange>,
     /// The sources that may have the missing offsets.
@@ -470,6 +472,7 @@ impl Task {
         if replacing.is_none() && repair.has_unverified() && !missing.is_empty() {
             round.postponed.push(repair.offsets());
         }
+        round.is_unexplained |= repair.is_unexplained().map_err(|error| self.pause_after(error.into()))?;
         let mut replacing = replacing.take().unwrap_or_else(|| Replacing {
             end: repair.offsets().end,
             missing,
@@ -604,11 +607,12 @@ impl Task {
             let Discards { offsets, forced } = &round.discards;
             self.discards = Discards { offsets: still_lost(offsets), forced: still_lost(forced) };
         }
+        let lost = Lost { offsets: missing, is_unexplained: round.is_unexplained };
         if !damage.is_empty() && replicas.repairs.state(partition.key()).as_ref() != Some(&state) {
-            log_state(partition, &state, &missing);
+            log_state(partition, &state, &lost);
         }
         replicas.apply_effects(partition, partition.set_repair_state((!damage.is_empty()).then_some(&state)));
-        replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&missing));
+        replicas.repairs.publish(partition, &damage, state, is_lost.then_some(&lost));
         if !round.ambiguous.is_empty() {
             tracing::warn!(
                 target: LOG_TARGET,
@@ -631,9 +635,17 @@ impl Task {
     }
 }
 
-fn log_state(partition: &Partition, state: &RepairState, missing: &[OffsetRange]) {
-    let offsets = join_bounded(missing.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
+fn log_state(partition: &Partition, state: &RepairState, lost: &Lost) {
+    let offsets = join_bounded(lost.offsets.iter().map(|lost| format!("{}-{}", lost.start, lost.end.0 - 1)));
     match state {
+        RepairState::Lost if lost.is_unexplained => tracing::error!(
+            target: LOG_TARGET,
+            ?partition,
+            offsets,
+            "no intact copy of some offsets is left, and the cause is unknown: compaction or retention may have \
+             removed them, or files were deleted; restore a backup and restart the broker, or run \
+             `milena topic discard-lost`"
+        ),
         RepairState::Lost => tracing::error!(
             target: LOG_TARGET,
             ?partition,

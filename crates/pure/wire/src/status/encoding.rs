@@ -52,7 +52,7 @@ structs! {
     DirectoryCheck { 0: age_ms, 1: faults }
     LogCheck { 0: faults, 1: is_complete, 2: repairs, 3: scrub, 4: lost_ends }
     LogFault { 0: topic, 1: partition, 2: kind, 3: repair }
-    RepairStatus { 0: state, 1: holes, 2: ambiguous_transactions }
+    RepairStatus { 0: state, 1: holes, 2: ambiguous_transactions, 3: is_unexplained }
     SetAside { 0: partition, 1: path }
     RepairTotals { 0: segments, 1: bytes, 2: indexes, 3: discarded_offsets }
     ScrubStatus { 0: percent, 1: is_running, 2: is_enabled, 3: last_completed_ms }

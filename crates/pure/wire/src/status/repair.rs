@@ -14,6 +14,9 @@ pub struct RepairStatus {
     /// Set if the last discard was rejected, because it could have committed these transactions although they may have
     /// been aborted. Lists their first offsets.
     pub ambiguous_transactions: Option<Bounded<i64>>,
+    /// In the state [`RepairState::Lost`]: whether the broker cannot tell some of the holes from offsets that
+    /// compaction or retention has removed.
+    pub is_unexplained: Option<bool>,
 }
 
 impl RepairStatus {

@@ -35,7 +35,8 @@ fn full_report() -> StatusReport {
     logs.scrub = Some(ScrubStatus { percent: 42, is_running: true, is_enabled: true, last_completed_ms: Some(9) });
     let state = RepairState::Waiting { brokers: vec![BrokerId(2)], remote_store: true };
     let (holes, ambiguous_transactions) = (Bounded::first(2, [1..2, 5..9, 11..12]), Some(Bounded::first(1, [0, 3])));
-    logs.faults.items[0].repair = Some(RepairStatus { state, holes, ambiguous_transactions });
+    logs.faults.items[0].repair =
+        Some(RepairStatus { state, holes, ambiguous_transactions, is_unexplained: Some(true) });
     report
 }
 

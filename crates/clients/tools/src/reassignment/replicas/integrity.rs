@@ -165,8 +165,12 @@ mod tests {
         let all = [1, 2, 3].map(BrokerId);
         let fault = |&(id, first): &(i32, i64)| {
             let (hole, kind) = (first..first + 4, LogFaultKind::Corrupt { first, end: first + 4, is_copied: false });
-            let repair =
-                Some(RepairStatus { state: state.clone(), holes: vec![hole].into(), ambiguous_transactions: None });
+            let repair = Some(RepairStatus {
+                state: state.clone(),
+                holes: vec![hole].into(),
+                ambiguous_transactions: None,
+                is_unexplained: None,
+            });
             ((0, BrokerId(id)), LogFault { topic: "t".to_owned(), partition: 0, kind, repair })
         };
         let live = all[..if is_live { 3 } else { 2 }].to_vec();

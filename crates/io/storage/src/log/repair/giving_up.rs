@@ -79,6 +79,11 @@ impl Log {
         if !self.can_give_up(repair, &offsets) {
             return Ok(());
         }
+        if repair.given_up.is_empty() && repair.add_batches_between_gaps()? {
+            let gaps = repair.remaining().into_iter().map(|gap| gap.start.max(offsets.start)..gap.end.min(offsets.end));
+            let mut gaps = gaps.filter(|gap| !gap.is_empty());
+            return gaps.try_for_each(|gap| self.give_up(repair, gap, reports, high_watermark));
+        }
         let first_hole = repair.holes[0].offsets.start;
         let mut open = self.find_open(at, first_hole)?;
         self.each_repaired_header(repair, at, first_hole..offsets.start, |header| track_open(&mut open, header))?;

@@ -293,3 +293,99 @@ fn a_replica_that_has_lost_a_marker_reports_the_outcome_that_its_index_shows() {
         assert_eq!(salvage(&node, &mut log, &source, &batches).contains(&0), is_kept, "{kind:?}");
     }
 }
+
+/// Whether the cause is unknown, for each segment with holes.
+fn unexplained(log: &mut Log) -> Vec<bool> {
+    let (mut found, mut from) = (Vec::new(), Offset::ZERO);
+    loop {
+        match log.next_repair(from, NOW).unwrap() {
+            NextRepair::Job(repair) => {
+                found.push(repair.is_unexplained().unwrap());
+                from = repair.offsets().end;
+            }
+            NextRepair::AfterSync => _ = sync(log, SyncScope::Records),
+            NextRepair::Nothing => return found,
+        }
+    }
+}
+
+#[test]
+fn gaps_of_a_forgotten_compaction_have_an_unknown_cause_and_their_discard_loses_nothing() {
+    for is_foreign in [true, false] {
+        let config = small();
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(config);
+        for offset in (0..160).step_by(2) {
+            let mut bytes = batch(1);
+            protocol::records::batch::patch_placement(&mut bytes, Offset(offset), EPOCH);
+            log.append_as_follower(&bytes, NOW).unwrap();
+        }
+        sync(&mut log, SyncScope::Checkpoint);
+        let before = content(&node, &mut log).batches;
+        node.stop(log);
+        unlink(&node, |name| name == crate::segment_list::FILE_NAME || name.ends_with("index"));
+        // Apache Kafka names a copied segment after its first batch, which leaves a gap before it.
+        for name in node.files().into_iter().filter(|name| name.ends_with(".log")) {
+            let first = BatchHeader::read(&node.file(&name)).unwrap().base_offset;
+            node.disk.rename(&node.path(&name), &node.path(&format!("{:020}.log", first.0))).unwrap();
+        }
+        if is_foreign {
+            // It has no cleaner checkpoint for a replica that has only copied the gaps.
+            node.disk.unlink(&node.root.join(Checkpoint::Cleaner.file_name())).unwrap();
+            run_earlier_release(&node);
+        }
+        let mut log = node.open(config);
+        for _ in 0..2 {
+            scrub_all(&log);
+            reindex(&mut log);
+            let found = unexplained(&mut log);
+            assert!(!found.is_empty() && !found.contains(&false), "{is_foreign}: {found:?}");
+            node.stop(log);
+            log = node.open(config);
+        }
+        scrub_all(&log);
+        // An operator is shown only some of the holes at a time.
+        repair_with(&mut log, |log, repair| {
+            assert!(repair.is_unexplained().unwrap(), "{is_foreign}");
+            log.give_up(repair, repair.remaining().remove(0), &[], log.end()).unwrap();
+        });
+        let mut after = content(&node, &mut log).batches;
+        after.retain(|(_, bytes)| BatchHeader::read(bytes).unwrap().record_count > 0);
+        assert!(after == before, "{is_foreign}: {} of {} batches", after.len(), before.len());
+    }
+}
+
+#[test]
+fn the_cause_of_a_hole_is_known_if_its_segment_is_listed_or_its_bytes_are_corrupt() {
+    for (is_deleted, loses_list) in [(true, false), (true, true), (false, false), (false, true)] {
+        let disk = FaultDisk::new(1);
+        let (mut node, log) = super::repair::filled(&disk, false);
+        let name = format!("{:020}.log", log.segment_bases().nth(1).unwrap().0);
+        node.stop(log);
+        // A segment that is listed again has a known content, too.
+        unlink(&node, |it| it == crate::segment_list::FILE_NAME);
+        let mut log = node.open(small());
+        scrub_all(&log);
+        reindex(&mut log);
+        node.stop(log);
+        disk.flip_bit(&node.path(&name), 70, 0);
+        unlink(&node, |it| is_deleted && it == name || loses_list && it == crate::segment_list::FILE_NAME);
+        let mut log = node.open(small());
+        scrub_all(&log);
+        assert_eq!(unexplained(&mut log), [is_deleted && loses_list], "{is_deleted}, {loses_list}");
+    }
+}
+
+#[test]
+fn segments_that_expired_on_a_disk_that_rejected_every_write_and_rename_have_an_unknown_cause() {
+    let disk = FaultDisk::new(1);
+    let (mut node, mut log) = super::repair::filled(&disk, false);
+    let second = log.segment_bases().nth(1).unwrap();
+    log.advance_start(second).unwrap();
+    let retired = log.retire_segments(NOW, log.end()).unwrap().unwrap();
+    disk.fill_after(0, u64::MAX);
+    retired.rename().unwrap();
+    drop((retired, log));
+    disk.fill_after(0, 0);
+    assert_eq!(unexplained(&mut node.open(small())), [true]);
+}
