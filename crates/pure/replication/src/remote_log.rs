@@ -20,8 +20,6 @@
 //!
 //! Source: KIP-405; Kafka `RemoteLogMetadataCache`, `RemoteLogLeaderEpochState`, `RemoteLogManager.RLMExpirationTask`.
 
-use std::cmp::Reverse;
-
 use protocol::{
     codec::{self, Reader},
     hash::murmur2,
@@ -495,27 +493,21 @@ impl Copies {
 
     /// Follows the log's history back from its next known epoch to `offset`, and returns a copy that is part of it.
     ///
-    /// The record before one of the log has no higher epoch. If a copy has it with the same epoch, that copy is the
-    /// log's, because a leader writes each offset once. So is a copy whose rivals all have higher epochs.
+    /// If a copy has the record before one of the log, and both have the same epoch, that copy is the log's, because a
+    /// leader writes each offset once. Having no rival proves nothing, because the log's record may be only local.
     fn trace(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
-        let (mut most, mut at) =
+        let (mut epoch, mut until) =
             *epochs.iter().find(|(epoch, start)| *start > offset && *epoch != LeaderEpoch::NONE)?;
-        // Whether the log has the epoch `most` at `at`, rather than at most that one.
-        let mut is_exact = true;
         loop {
-            let last = at.plus(-1);
-            let serving = self.around(last).filter(|copy| copy.serves(epochs, last));
-            let runs = serving.filter_map(|copy| Some((*copy.epochs.iter().rfind(|(_, start)| *start <= last)?, copy)));
-            let runs: Vec<_> = runs.filter(|((epoch, _), _)| *epoch <= most).collect();
-            let &((epoch, _), copy) = runs.iter().max_by_key(|((epoch, start), _)| (*epoch, Reverse(*start)))?;
-            is_exact = is_exact && epoch == most || runs.iter().all(|((other, _), _)| *other == epoch);
-            // With rivals, only the highest possible epoch is known, until one of them has another epoch or begins.
-            let starts = runs.iter().map(|((_, start), copy)| copy.offsets.start.max(*start));
-            let from = if is_exact { copy.epochs[0].1.max(copy.offsets.start) } else { starts.max()? };
+            let last = until.plus(-1);
+            let is_own = |copy: &&Copy| copy.serves(epochs, last) && epoch_at(&copy.epochs, last) == Some(epoch);
+            let start = |copy: &&Copy| copy.epochs[0].1.max(copy.offsets.start);
+            let copy = self.around(last).filter(is_own).min_by_key(start)?;
+            let from = start(&copy);
             if from <= offset {
-                return is_exact.then_some(Serving { copy, until: at });
+                return Some(Serving { copy, until });
             }
-            (most, at) = (if is_exact { epoch_at(&copy.epochs, from)? } else { epoch }, from);
+            (epoch, until) = (epoch_at(&copy.epochs, from)?, from);
         }
     }
 

@@ -307,15 +307,16 @@ fn a_late_copy_that_disputes_offsets_makes_them_a_gap() {
 fn later_records_show_whose_copy_serves_where_the_epochs_are_unknown() {
     type Case = (&'static [(i64, i64, &'static [(i32, i64)])], i32, Option<u8>);
     // More copies besides 1 and 2, which differ from 170 on; the log's epoch at 400; and the copy that serves 180.
-    let cases: [Case; 8] = [
-        (&[(300, 400, &[(5, 300)])], 7, Some(2)),
-        (&[(300, 400, &[(4, 300)])], 7, Some(1)),
-        (&[(300, 400, &[(4, 300), (6, 350)])], 7, Some(1)),
+    let cases: [Case; 9] = [
+        (&[(300, 400, &[(5, 300)])], 5, Some(2)),
+        (&[(300, 400, &[(4, 300)])], 7, None),
+        (&[(300, 400, &[(4, 300), (6, 350)])], 6, Some(1)),
         (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 5, Some(2)),
         (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 4, Some(1)),
         (&[(300, 400, &[(4, 300)]), (300, 400, &[(5, 300)])], 7, None),
-        (&[(300, 350, &[(5, 300)]), (350, 400, &[(5, 350)]), (350, 400, &[(6, 350)])], 7, Some(2)),
-        (&[(300, 400, &[(6, 300)])], 7, None),
+        (&[(300, 350, &[(5, 300)]), (350, 400, &[(5, 350)]), (350, 400, &[(6, 350)])], 5, Some(2)),
+        (&[(300, 350, &[(5, 300)]), (350, 400, &[(5, 350)]), (350, 400, &[(6, 350)])], 6, None),
+        (&[(300, 400, &[(6, 300)])], 6, None),
     ];
     for (later, known, expected) in cases {
         let mut copies = Copies::default();
@@ -331,4 +332,18 @@ fn later_records_show_whose_copy_serves_where_the_epochs_are_unknown() {
             assert_eq!(copies.is_disputed(epochs, Offset(180)), expected.is_none(), "{later:?}, {epochs:?}");
         }
     }
+}
+
+#[test]
+fn a_deposed_leader_does_not_decide_a_dispute_because_it_has_uploaded_more() {
+    let mut copies = Copies::default();
+    let deposed = [copy(1, 100..300, &[(4, 100)]), copy(3, 300..400, &[(4, 300)])];
+    for copy in deposed.into_iter().chain([copy(2, 100..300, &[(4, 100), (5, 170)])]) {
+        assert!(replay(&mut copies, Record::Began(copy.clone())));
+        assert!(replay(&mut copies, change(copy.id.0[0], Some(State::Copied))));
+    }
+    // The log's own records from 300 on are only local, and it has lost the first five.
+    let epochs = [(LeaderEpoch(5), Offset(305))];
+    assert_eq!(serving(&copies, &epochs, 180), None);
+    assert!(copies.is_disputed(&epochs, Offset(180)));
 }
