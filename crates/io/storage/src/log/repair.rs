@@ -80,6 +80,8 @@ pub struct Repair {
     source: u32,
     /// The offsets that may be given up.
     discards: Vec<OffsetRange>,
+    /// The offsets that were missing before [their intact batches were added](Self::add_batches_between_gaps).
+    unexplained: Vec<OffsetRange>,
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
@@ -405,6 +407,7 @@ impl Log {
             pieces: SortedMap::new(),
             source: 0,
             discards: Vec::new(),
+            unexplained: Vec::new(),
             given_up: Vec::new(),
             presumed_aborted: Vec::new(),
             ambiguous: Vec::new(),

@@ -374,12 +374,12 @@ impl Task {
             return Ok(());
         }
         let partition = &self.partition;
-        while let Some(lost) = repair.remaining().first()
+        while let Some(lost) = repair.next_lost()
             && let Some(offsets) = round
                 .discards
                 .offsets
                 .iter()
-                .map(|it| intersection(it, lost))
+                .map(|it| intersection(it, &lost))
                 .filter(|it| !it.is_empty())
                 .min_by_key(|it| it.start)
             && partition.with_log(|log| Ok(log.can_give_up(repair, &offsets)))?

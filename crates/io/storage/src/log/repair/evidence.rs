@@ -116,22 +116,37 @@ impl Repair {
     }
 
     /// Calls `each` for the intact and the added batches, in order. Returns whether all headers are valid.
-    pub(super) fn each_header(&self, mut each: impl FnMut(&BatchHeader)) -> Result<bool, DiskError> {
+    fn each_header(&self, mut each: impl FnMut(&BatchHeader)) -> Result<bool, DiskError> {
+        self.each_header_from(Offset(i64::MIN), |header| {
+            each(header);
+            true
+        })
+    }
+
+    /// The same for the batches that begin at `from` or later, until `each` returns `false`.
+    pub(super) fn each_header_from(
+        &self,
+        from: Offset,
+        mut each: impl FnMut(&BatchHeader) -> bool,
+    ) -> Result<bool, DiskError> {
         let Some(local) = self.local.clone().map(TolerantFile) else { return Ok(false) };
-        let (mut parts, mut position) = (Vec::<(&dyn DiskFile, _)>::new(), 0);
-        for hole in &self.holes {
-            parts.push((&local, position..hole.positions.start));
-            if let Some((spool, _)) = &self.spool {
-                parts.extend(self.pieces.range(hole.offsets.clone()).map(|(_, it)| (&**spool, it.positions.clone())));
-            }
-            position = hole.positions.end;
-        }
-        parts.push((&local, position..self.sources[0].size));
+        let local: &dyn DiskFile = &local;
+        let first_piece = self.pieces.range(..=from).next_back().map_or(from, |(start, _)| *start);
+        let starts = std::iter::once(0).chain(self.holes.iter().map(|hole| hole.positions.end));
+        let parts = self.holes.iter().zip(starts).flat_map(|(hole, start)| {
+            let intact = (from <= hole.offsets.start).then_some((local, start..hole.positions.start));
+            let pieces = self.pieces.range(first_piece.clamp(hole.offsets.start, hole.offsets.end)..hole.offsets.end);
+            let added = pieces.filter_map(|(_, piece)| Some((&*self.spool.as_ref()?.0, piece.positions.clone())));
+            intact.into_iter().chain(added)
+        });
+        let parts =
+            parts.chain([(local, self.holes.last().map_or(0, |hole| hole.positions.end)..self.sources[0].size)]);
         for (file, positions) in parts {
             let mut walk = Walk::headers(file, positions.start, positions.end);
             loop {
                 match walk.step()? {
-                    Step::Batch(found) => each(&found.header),
+                    Step::Batch(found) if found.header.base_offset < from || each(&found.header) => {}
+                    Step::Batch(_) => return Ok(true),
                     Step::End => break,
                     Step::Flaw(_) => return Ok(false),
                 }

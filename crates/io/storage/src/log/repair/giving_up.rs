@@ -28,7 +28,7 @@ pub(super) const UNCHANGED: (Offset, Offset) = (Offset(i64::MAX), Offset::ZERO);
 pub(super) struct Discard<'a> {
     /// The index of the segment.
     pub(super) at: usize,
-    /// The first offset that is given up.
+    /// The offset at which the `reports` list the open transactions.
     pub(super) start: Offset,
     high_watermark: Offset,
     pub(super) reports: &'a [TransactionReport],
@@ -38,6 +38,21 @@ pub(super) struct Discard<'a> {
     pub(super) compacted_away: SortedMap<(ProducerId, Offset), ProducerEpoch>,
     /// Those with records that have survived a compaction, which removes aborted ones.
     pub(super) survivors: SortedSet<(ProducerId, Offset)>,
+}
+
+impl Discard<'_> {
+    /// Passes a batch between two unexplained gaps.
+    fn track(&mut self, header: &BatchHeader) {
+        let id = header.producer_id;
+        // An abort would now hide records, so the transaction no longer counts as compacted away.
+        if header.record_count > 0
+            && let Some(first) = self.open.get(&id)
+            && self.compacted_away.remove(&(id, *first)).is_some()
+        {
+            self.open.remove(&id);
+        }
+        track_open(&mut self.open, header);
+    }
 }
 
 impl Repair {
@@ -61,7 +76,8 @@ impl Log {
         !earlier.chain(repair.remaining()).any(|hole| hole.end <= offsets.start)
     }
 
-    /// Lets `repair` drop `offsets`, which it has not filled, if [it can](Self::can_give_up).
+    /// Lets `repair` drop `offsets`, which are among the [next lost ones](Repair::next_lost), if
+    /// [it can](Self::can_give_up).
     ///
     /// # Arguments
     /// - `reports`: those of all other replicas about these offsets.
@@ -79,10 +95,8 @@ impl Log {
         if !self.can_give_up(repair, &offsets) {
             return Ok(());
         }
-        if repair.given_up.is_empty() && repair.add_batches_between_gaps()? {
-            let gaps = repair.remaining().into_iter().map(|gap| gap.start.max(offsets.start)..gap.end.min(offsets.end));
-            let mut gaps = gaps.filter(|gap| !gap.is_empty());
-            return gaps.try_for_each(|gap| self.give_up(repair, gap, reports, high_watermark));
+        if repair.given_up.is_empty() {
+            repair.add_batches_between_gaps()?;
         }
         let first_hole = repair.holes[0].offsets.start;
         let mut open = self.find_open(at, first_hole)?;
@@ -93,10 +107,17 @@ impl Log {
         }
         if repair.has_unverified() {
             self.keep_valid_batches(repair, &mut discard, offsets.clone())?;
-        } else {
-            self.fill_gap(repair, &mut discard, offsets.clone())?;
+            repair.given_up.push(offsets);
+            return Ok(());
         }
-        repair.given_up.push(offsets);
+        let mut next = offsets.start;
+        let gaps = repair.remaining().into_iter().map(|gap| gap.start.max(offsets.start)..gap.end.min(offsets.end));
+        for gap in gaps.filter(|gap| !gap.is_empty()) {
+            self.each_repaired_header(repair, at, next..gap.start, |header| discard.track(header))?;
+            self.fill_gap(repair, &mut discard, gap.clone())?;
+            next = gap.end;
+            repair.given_up.push(gap);
+        }
         Ok(())
     }
 
@@ -145,10 +166,12 @@ impl Log {
         offsets: OffsetRange,
         mut each: impl FnMut(&BatchHeader),
     ) -> Result<(), CleanError> {
-        let is_valid = repair.each_header(|header| {
-            if offsets.contains(&header.base_offset) {
+        let is_valid = repair.each_header_from(offsets.start, |header| {
+            let is_within = header.base_offset < offsets.end;
+            if is_within {
                 each(header);
             }
+            is_within
         })?;
         if !is_valid {
             self.shared.suspect(&self.dir, Some(self.segments[at].base));

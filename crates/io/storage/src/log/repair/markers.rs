@@ -8,6 +8,8 @@
 //! Each offset holds only one marker. A transaction that gets none is [ambiguous](Repair::ambiguous), unless its
 //! producer's next marker has the right outcome anyway.
 
+use std::cell::LazyCell;
+
 use protocol::{
     records::{
         BatchBuilder, Compression, ControlRecordType, RecordBatch,
@@ -209,25 +211,29 @@ impl Log {
     ) -> Result<SortedMap<ProducerId, Need>, DiskError> {
         let at = discard.at;
         let (mut first_batches, mut first_markers) = (SortedMap::new(), SortedMap::new());
-        // This includes the added batches.
-        repair.each_header(|header| {
-            if header.base_offset >= from {
-                first_batches.entry(header.producer_id).or_insert(*header);
-                if header.attributes.is_control() {
-                    first_markers.entry(header.producer_id).or_insert(header.base_offset);
-                }
+        // A hole can have thousands of gaps, so both searches end at the last marker that matters.
+        repair.each_header_from(from, |header| {
+            first_batches.entry(header.producer_id).or_insert(*header);
+            if header.attributes.is_control() {
+                first_markers.entry(header.producer_id).or_insert(header.base_offset);
             }
+            open.iter().any(|((id, _), _)| !first_markers.contains_key(id))
         })?;
-        let mut next_markers = SortedMap::new();
+        // The outcome of an added marker is not relied on.
+        let added = first_markers.iter().filter(|(_, offset)| repair.piece_at(**offset).is_some());
+        let mut next_markers: SortedMap<_, _> = added.map(|(id, _)| (*id, None)).collect();
+        let has_all = |markers: &SortedMap<_, _>| open.iter().all(|((id, _), _)| markers.contains_key(id));
         for segment in &self.segments[at..] {
-            if open.iter().all(|((id, _), _)| next_markers.contains_key(id)) {
+            if has_all(&next_markers) {
                 break;
             }
             let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
             let file = segment.file(&self.shared, &self.dir)?;
             let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
             let mut walk = Walk::headers(&*file, place.position, segment.size).around(holes);
-            while let Step::Batch(found) = walk.step()? {
+            while !has_all(&next_markers)
+                && let Step::Batch(found) = walk.step()?
+            {
                 first_batches.entry(found.header.producer_id).or_insert(found.header);
                 if found.header.attributes.is_control()
                     && let Some(marker) = RecordBatch::new(&walk.read(&found)?).as_ref().and_then(Marker::of)
@@ -239,7 +245,8 @@ impl Log {
             }
         }
         let later_holes = self.segments[at + 1..].iter().flat_map(Segment::holes).map(|hole| hole.offsets);
-        let next_hole = repair.remaining().into_iter().chain(later_holes).find(|hole| hole.end > from);
+        let next_hole =
+            LazyCell::new(|| repair.remaining().into_iter().chain(later_holes).find(|hole| hole.end > from));
         let is_before_next_hole = |offset: Offset| next_hole.as_ref().is_none_or(|hole| offset < hole.start);
         let need = |&(transaction @ (id, _), outcome): &(Transaction, Outcome)| {
             let is_committed = outcome == Outcome::Committed;

@@ -3,6 +3,8 @@
 //! Only the [segment list](crate::segment_list) shows which batches a log should have, and Apache Kafka writes none. In
 //! a log that is opened without one, a gap from an earlier compaction or from retention looks like deleted records.
 
+use protocol::types::OffsetRange;
+
 use super::{Repair, giving_up::UNCHANGED};
 use crate::{
     compaction::CleanError,
@@ -42,12 +44,13 @@ impl Repair {
     }
 
     /// Adds the batches between [unexplained](Self::is_unexplained) gaps, which are in a hole because no anchor
-    /// confirms their offsets. Returns whether there were any.
-    pub(super) fn add_batches_between_gaps(&mut self) -> Result<bool, CleanError> {
-        let before = self.added_bytes();
+    /// confirms their offsets.
+    pub(super) fn add_batches_between_gaps(&mut self) -> Result<(), CleanError> {
         if let Some(file) = self.local.clone().map(TolerantFile)
+            && self.unexplained.is_empty()
             && self.is_unexplained()?
         {
+            self.unexplained = self.remaining();
             for hole in self.holes.clone() {
                 let mut walk = Walk::headers(&file, hole.positions.start, hole.positions.end);
                 while let Step::Batch(found) = walk.step()? {
@@ -59,6 +62,15 @@ impl Repair {
                 }
             }
         }
-        Ok(self.added_bytes() > before)
+        Ok(())
+    }
+
+    /// The first [remaining](Self::remaining) offsets. They extend across the batches between unexplained gaps, because
+    /// giving up each gap separately would read the segment each time.
+    #[must_use]
+    pub fn next_lost(&self) -> Option<OffsetRange> {
+        let gap = self.remaining().into_iter().next()?;
+        let around = self.unexplained.iter().find(|offsets| offsets.contains(&gap.start));
+        Some(gap.start..around.map_or(gap.end, |offsets| offsets.end))
     }
 }

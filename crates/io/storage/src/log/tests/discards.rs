@@ -355,6 +355,90 @@ fn gaps_of_a_forgotten_compaction_have_an_unknown_cause_and_their_discard_loses_
     }
 }
 
+/// Opens a log without a segment list or indexes, whose first segment has the steps of `script` at their offsets.
+fn open_with_gaps(script: &[(i64, Step)]) -> (FaultDisk, Node, Log) {
+    let (config, disk) = (LogConfig::default(), FaultDisk::new(1));
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config);
+    let mut sequences = [0.., 0.., 0..];
+    for &(offset, (producer, kind)) in script {
+        let mut next_record = || record(producer, sequences[producer as usize].next().unwrap(), Offset(offset));
+        let mut bytes = kind.map_or_else(&mut next_record, |kind| marker(producer, kind));
+        protocol::records::batch::patch_placement(&mut bytes, Offset(offset), EPOCH);
+        log.append_as_follower(&bytes, NOW).unwrap();
+    }
+    // With a gap at its end, nothing confirms the offsets of the segment's batches.
+    let (end, mut last) = (log.end(), batch(1));
+    log.roll(end, NOW).unwrap();
+    protocol::records::batch::patch_placement(&mut last, end.plus(1), EPOCH);
+    log.append_as_follower(&last, NOW).unwrap();
+    sync(&mut log, SyncScope::Checkpoint);
+    node.stop(log);
+    unlink(&node, |name| name == crate::segment_list::FILE_NAME || name.ends_with("index"));
+    let [from, to] = [end.0, end.0 + 1].map(|base| node.path(&format!("{base:020}.log")));
+    node.disk.rename(&from, &to).unwrap();
+    node.disk.unlink(&node.root.join(Checkpoint::Cleaner.file_name())).unwrap();
+    run_earlier_release(&node);
+    let mut log = node.open(config);
+    scrub_all(&log);
+    reindex(&mut log);
+    assert_eq!(unexplained(&mut log), [true]);
+    (disk, node, log)
+}
+
+#[test]
+fn the_discard_of_unexplained_gaps_reads_in_proportion_to_their_number() {
+    let read = |count: i64| {
+        // Each gap is too small for the markers of the two transactions that are open there.
+        let commit = Some(ControlRecordType::Commit);
+        let steps = [(0, (0, None)), (1, (1, None)), (3, (0, commit)), (4, (1, commit))];
+        let script: Vec<_> = (0..count).flat_map(|at| steps.map(|(offset, step)| (5 * at + offset, step))).collect();
+        let (disk, _node, mut log) = open_with_gaps(&script);
+        let mut read = 0;
+        repair_with(&mut log, |log, repair| {
+            let (before, hole) = (disk.bytes_read(), repair.remaining().remove(0));
+            // The first request has all batches added, which must not split up the rest of the hole.
+            log.give_up(repair, hole.start..hole.start.plus(10), &[], log.end()).unwrap();
+            while let Some(offsets) = repair.next_lost() {
+                log.give_up(repair, offsets, &[], log.end()).unwrap();
+            }
+            assert_eq!(repair.given_up().len() as i64, count + 1);
+            read += disk.bytes_read() - before;
+        });
+        read
+    };
+    let (few, many) = (read(100), read(400));
+    assert!(many < 6 * few, "{few} and {many} bytes");
+}
+
+#[test]
+fn the_discard_of_unexplained_gaps_applies_a_reported_commit_to_no_later_transaction() {
+    let commit = Some(ControlRecordType::Commit);
+    // The markers at 2 and 4 are missing. The other replica has compacted the second transaction away.
+    let (_, _node, mut log) = open_with_gaps(&[(0, (0, None)), (1, (0, None)), (3, (0, None)), (5, (1, commit))]);
+    repair_with(&mut log, |log, repair| {
+        let offsets = Offset(2)..repair.remaining()[0].end;
+        let (producer_id, producer_epoch) = (ProducerId(0), ProducerEpoch(0));
+        let open =
+            vec![crate::OpenTransaction { producer_id, producer_epoch, last_batch: Offset(1), is_indexed: true }];
+        let report = crate::TransactionReport { open, uncommitted: Some(Vec::new()), is_compacted: true };
+        log.give_up(repair, offsets, &[report], log.end()).unwrap();
+        assert_eq!(repair.presumed_aborted(), [(producer_id, Offset(3))]);
+    });
+    assert_eq!(listed(&log), [(0, 3, 4)]);
+}
+
+#[test]
+fn the_discard_of_an_unexplained_gap_does_not_trust_the_next_commit_marker() {
+    // The gap may have had an abort marker, and the records of the transaction that is committed after it.
+    let (_, _node, mut log) = open_with_gaps(&[(0, (0, None)), (3, (0, Some(ControlRecordType::Commit)))]);
+    repair_with(&mut log, |log, repair| {
+        log.give_up(repair, repair.remaining().remove(0), &[], log.end()).unwrap();
+        assert_eq!(repair.presumed_aborted(), [(ProducerId(0), Offset(0))]);
+    });
+    assert_eq!(listed(&log), [(0, 0, 1)]);
+}
+
 #[test]
 fn the_cause_of_a_hole_is_known_if_its_segment_is_listed_or_its_bytes_are_corrupt() {
     for (is_deleted, loses_list) in [(true, false), (true, true), (false, false), (false, true)] {
