@@ -37,9 +37,12 @@ pub fn is_unexplained(fault: &LogFault) -> bool {
     fault.repair.as_ref().is_some_and(|repair| repair.is_unexplained == Some(true))
 }
 
-/// What to tell an operator about [such offsets](is_unexplained).
-pub const UNEXPLAINED: &str = "the cause is unknown: if an earlier compaction or retention removed these offsets, \
-                               discarding them loses nothing, but deleted files look the same";
+/// What to tell an operator about [such offsets](is_unexplained). A discard cannot trust a transaction's next marker,
+/// because a real loss may include its abort marker and the start of the producer's next transaction.
+pub const UNEXPLAINED: &str = "the cause is unknown: an earlier compaction or retention may have removed these \
+                               offsets, but deleted files look the same. In either case, a discard aborts the \
+                               transactions that are open at these offsets, even committed ones, unless an intact \
+                               transaction index shows their outcome";
 
 fn all_holes(fault: &LogFault) -> Option<&[Range<i64>]> {
     let holes = &fault.repair.as_ref()?.holes;

@@ -188,6 +188,7 @@ mod tests {
             let fault = &mut cluster.status(1).logs.as_mut().unwrap().faults.items[0];
             fault.repair.as_mut().unwrap().is_unexplained = is_unexplained;
             let text = problems(&cluster)[0].text();
+            assert_eq!(text.helps.to_string().contains("aborts the transactions"), is_unexplained == Some(true));
             let mentions = [text.why, text.helps].map(|sentence| sentence.to_string().contains("unknown"));
             assert_eq!(mentions, [is_unexplained == Some(true); 2]);
         }
