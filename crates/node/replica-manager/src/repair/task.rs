@@ -536,7 +536,7 @@ impl Task {
             );
         }
         for (producer, offsets) in omitted {
-            tracing::warn!(
+            tracing::error!(
                 target: LOG_TARGET,
                 ?partition, %producer, first_offset = %offsets.start,
                 "the discard omitted a transaction, because no in-sync replica shows that it was committed"

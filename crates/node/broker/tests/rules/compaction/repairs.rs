@@ -13,6 +13,7 @@ use super::{all_of, pairs, replicated, replicated_with, segment, set_broker_conf
 use crate::{
     batches::parse,
     cluster::Cluster,
+    logged::logged,
     repair::{discard_in, state},
     requests::{START, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
     transactional_produce::marker,
@@ -61,8 +62,8 @@ fn after_a_discard_every_replica_has_the_records_that_one_could_not_verify() {
     }
 }
 
-#[test]
-fn replicas_that_copy_the_discard_of_several_segments_keep_its_committed_transactions() {
+/// Discards two segments, of which one node has a backup of the first, with a transaction that ends between them.
+fn discard_around_marker(is_committed: bool) -> Cluster {
     let mut cluster = replicated("86400000");
     let mut batch = BatchBuilder::new(Compression::NONE).producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
     for key in [b"a", b"b"] {
@@ -72,7 +73,7 @@ fn replicas_that_copy_the_discard_of_several_segments_keep_its_committed_transac
         ProduceRequest { transactional_id: Some("tx".into()), ..produce_request(-1, &[("t", 0, batch.build())]) };
     assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE);
     let backup = storage::disk::read_file(&cluster.members[0].disk, &segment(0), 1 << 20).expect("a segment");
-    cluster.ask(0, 2, &marker("t", 0, 1, true));
+    cluster.ask(0, 2, &marker("t", 0, 1, is_committed));
     ["lost", "b", "b", "b"].into_iter().for_each(|key| write(&mut cluster, 0, key, Some("2")));
     set_broker_config(&mut cluster, 0, "log.cleaner.backoff.ms", "86400000");
     (0..3).rev().for_each(|at| _ = cluster.stop(at));
@@ -89,7 +90,20 @@ fn replicas_that_copy_the_discard_of_several_segments_keep_its_committed_transac
         cluster.pass(100);
     }
     discard_lost(&mut cluster);
+    cluster
+}
+
+#[test]
+fn replicas_that_copy_the_discard_of_several_segments_keep_its_committed_transactions() {
+    let mut cluster = discard_around_marker(true);
     (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [Some("1".to_owned())], "{at}"));
+}
+
+#[test]
+fn a_discard_logs_an_omitted_transaction_as_an_error() {
+    let mut lines = logged(|| drop(discard_around_marker(false)));
+    lines.retain(|line| line.contains("omitted a transaction"));
+    assert!(!lines.is_empty() && lines.iter().all(|line| line.starts_with("ERROR")), "{lines:?}");
 }
 
 /// Node 3 is stopped, and has a backup from before a tombstone for `b`, which the other nodes have purged.
