@@ -286,6 +286,16 @@ impl AclsImage {
         allowed.map(|acl| Verdict { is_allowed: true, rule: Rule::Acl(acl) })
     }
 
+    /// Whether `asker` may describe every topic, whatever its name.
+    #[must_use]
+    pub fn hides_no_topic(&self, asker: Asker<'_>) -> bool {
+        let denies =
+            |acl: &Arc<Acl>| !is_allow(acl) && self.is_from(acl, asker.host) && covers(acl, Operation::Describe);
+        let is_denied = |principal| self.of_principal(principal, ResourceKind::Topic).any(denies);
+        self.decide(asker, Operation::Describe, Resource::topic(ANY), false).is_allowed
+            && ![asker.principal, EVERYONE].into_iter().any(is_denied)
+    }
+
     /// An ACL because of which the principal could gain a permission by connecting from another host than `asker`.
     #[must_use]
     pub fn host_restriction(&self, asker: Asker<'_>) -> Option<&Arc<Acl>> {

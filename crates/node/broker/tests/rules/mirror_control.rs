@@ -147,6 +147,12 @@ fn cluster_action_suffices_for_the_manager_but_only_at_the_controller() {
 fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
     const DESCRIBE: i8 = 8;
     const DESCRIBE_CONFIGS: i8 = 10;
+    const DENY: i8 = 2;
+    let on_topic = |user, name: &'static str| AclCreation {
+        resource_name: name.into(),
+        resource_pattern_type: 3,
+        ..acl(user, TOPIC, DESCRIBE)
+    };
     let mut node = TestNode::with(&[AUTHORIZER, ("super.users", "User:root")]);
     node.log_in("root");
     create_mirror(&mut node, &[("topics.include", "orders,bills"), ("topics.released", "orders,bills")]);
@@ -156,9 +162,14 @@ fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
     }
     let creations = vec![
         acl("ann", WHOLE, DESCRIBE_CONFIGS),
-        AclCreation { resource_name: "orders".into(), resource_pattern_type: 3, ..acl("ann", TOPIC, DESCRIBE) },
+        on_topic("ann", "orders"),
         acl("admin", WHOLE, DESCRIBE_CONFIGS),
         acl("admin", WHOLE, ALTER),
+        acl("monitor", WHOLE, DESCRIBE_CONFIGS),
+        on_topic("monitor", "*"),
+        acl("bob", WHOLE, DESCRIBE_CONFIGS),
+        on_topic("bob", "*"),
+        AclCreation { permission_type: DENY, ..on_topic("bob", "bills") },
     ];
     node.ask(3, &CreateAclsRequest { creations });
     // A test node runs a mirror's workers only if it starts with one.
@@ -171,7 +182,7 @@ fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
     });
     let configs =
         DescribeConfigsRequest { resources: resources.to_vec(), include_synonyms: true, ..Default::default() };
-    for (user, sees_bills) in [("admin", true), ("ann", false)] {
+    for (user, sees_bills) in [("admin", true), ("monitor", true), ("ann", false), ("bob", false)] {
         node.log_in(user);
         let result = node.ask(4, &StatusReport::request(BrokerId(1), Sections::MIRRORS)).results.remove(0);
         let mirrors = StatusReport::from_result(BrokerId(1), Sections::MIRRORS, &result).unwrap().node.mirrors.unwrap();

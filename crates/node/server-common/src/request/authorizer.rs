@@ -246,6 +246,12 @@ impl Permissions {
             || self.image.acls.may_write_anywhere(self.asker(), self.authorizer.by_default)
     }
 
+    /// Whether ACLs let the client describe every topic, whatever its name.
+    #[must_use]
+    pub fn hides_no_topic(&self) -> bool {
+        self.image.acls.hides_no_topic(self.asker())
+    }
+
     /// Whether the client is another node of the cluster, as only those have this right.
     #[must_use]
     pub fn is_node(&self) -> bool {

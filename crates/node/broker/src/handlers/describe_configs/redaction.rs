@@ -19,7 +19,8 @@ fn sees_all_topics(cx: &RequestContext<'_>) -> bool {
 /// Hides a mirror's topic patterns, which are often plain names.
 pub(super) fn redact_config(entry: &mut Entry, cx: &RequestContext<'_>) {
     let patterns = [keys::TOPICS_INCLUDE, keys::TOPICS_EXCLUDE, keys::TOPICS_RELEASED];
-    if split_config_name(&entry.name).is_some_and(|(_, key)| patterns.contains(&key)) && !sees_all_topics(cx) {
+    let is_shown = || sees_all_topics(cx) || cx.permissions.as_ref().is_some_and(|it| it.hides_no_topic());
+    if split_config_name(&entry.name).is_some_and(|(_, key)| patterns.contains(&key)) && !is_shown() {
         (entry.value, entry.is_sensitive) = (None, true);
         entry.synonyms.iter_mut().for_each(|synonym| synonym.value = None);
     }
