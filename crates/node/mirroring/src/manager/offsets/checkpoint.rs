@@ -41,7 +41,7 @@ impl History {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TopicEnds {
     /// `None` if the topic did not exist here.
     pub(super) history: Option<History>,
@@ -132,6 +132,12 @@ impl Positions {
         }
     }
 
+    /// A topic that was just deleted here has not, because it will be copied again.
+    fn has_passed(&self, topic: &str, ends: &TopicEnds) -> bool {
+        let mut standings = ends.partitions.iter().map(|(partition, end)| self.standing(topic, ends, *partition, *end));
+        self.topics.contains_key(topic) && standings.all(|standing| standing == Standing::Passed)
+    }
+
     /// The topics of a checkpoint that have not simply passed it.
     fn standings<'a>(&'a self, checkpoint: &'a Checkpoint) -> impl Iterator<Item = (&'a Arc<str>, Standing)> {
         checkpoint.ends.iter().filter_map(|(topic, ends)| {
@@ -185,8 +191,8 @@ pub(super) struct Checkpoints {
     /// Since when the newest checkpoint has not been passed, nor any held one.
     stalled_since: Option<Monotonic>,
     absent_since: SortedMap<Arc<str>, Monotonic>,
-    /// The topics that copied offsets may be ahead of.
-    overtaken: SortedSet<Arc<str>>,
+    /// The topics that copied offsets may be ahead of, each with the ends that it has to pass to catch up with them.
+    overtaken: Ends,
     /// Whether `overtaken` already accounts for the stored [`Copies::may_be_ahead`].
     has_seen_flag: bool,
 }
@@ -217,13 +223,10 @@ impl Checkpoints {
         let is_safe = |topic: &&Arc<str>| awaited.is_empty() || never_waits || has_released && is_released(topic);
         let mut decision =
             Decision { safe: newest.ends.keys().filter(is_safe).cloned().collect(), ..Decision::default() };
-        self.overtaken.retain(|topic| standings.contains_key(topic));
-        if copies.may_be_ahead && !self.has_seen_flag {
-            // Another coordinator may have left out any topic, and at a later checkpoint than the held one.
-            self.overtaken.extend(standings.keys().map(|topic| Arc::clone(topic)));
-            self.held = None;
-        }
-        self.has_seen_flag = copies.may_be_ahead;
+        // Another coordinator may have left out any topic.
+        let suspects_all = copies.may_be_ahead && !self.has_seen_flag;
+        let left_out = standings.iter().filter(|(topic, standing)| suspects_all || !is_awaited(topic, **standing));
+        let mut left_out = left_out.map(|(topic, _)| Arc::clone(topic)).collect::<Vec<_>>();
         if let Some(held) = &mut self.held {
             // A job that was reset writes its output again.
             let SourceGroups { commits, unknown, .. } = &newest.groups;
@@ -236,10 +239,10 @@ impl Checkpoints {
                 held.ends.iter().all(|(topic, before)| newest.ends.get(topic).is_none_or(|now| continues(before, now)));
             decision.is_held_safe = is_valid && hindrance.is_none();
             decision.is_held_done = !is_valid || matches!(hindrance, None | Some(Standing::Unbounded));
-            self.overtaken.retain(|topic| !decision.is_held_safe || open.contains_key(topic));
+            left_out.extend(open.keys().filter(|_| decision.is_held_safe).map(|topic| Arc::clone(topic)));
         }
-        let left_out = standings.iter().filter(|(topic, standing)| !is_awaited(topic, **standing));
-        self.overtaken.extend(left_out.map(|(topic, _)| Arc::clone(topic)));
+        self.has_seen_flag = copies.may_be_ahead;
+        self.update_overtaken(&left_out, newest, positions);
         if awaited.is_empty() || decision.is_held_safe {
             self.stalled_since = None;
         }
@@ -267,12 +270,25 @@ impl Checkpoints {
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Pending, detail)));
         }
         decision.is_waiting = !decision.omissions.is_empty();
-        for topic in &self.overtaken {
+        for topic in self.overtaken.keys() {
             let detail = "committed offsets may be ahead of this topic, because they do not wait for one that has \
                           failed or is missing here; after a forced stop, reset the jobs that write to it";
             decision.omissions.push(omission_in(topic, topic, fault(MirrorFaultKind::Unverified, detail)));
         }
         decision
+    }
+
+    /// `left_out` are the topics that this round's offsets do not wait for.
+    fn update_overtaken(&mut self, left_out: &[Arc<str>], newest: &Checkpoint, positions: &Positions) {
+        self.overtaken.retain(|topic, ends| {
+            let Some(now) = newest.ends.get(topic) else { return false };
+            if !continues(ends, now) || ends.partitions.values().any(Option::is_none) {
+                now.clone_into(ends);
+            }
+            !positions.has_passed(topic, ends)
+        });
+        let with_ends = |topic: &Arc<str>| Some((Arc::clone(topic), newest.ends.get(topic)?.clone()));
+        self.overtaken.extend(left_out.iter().filter_map(with_ends));
     }
 
     /// What to offer the coordinators. `copies` are the offsets that they have from earlier rounds.

@@ -14,6 +14,10 @@ struct Job {
     fault: Option<MirrorFaultKind>,
     /// Whether another topic, `failed`, needs an operator.
     has_failed_topic: bool,
+    /// Whether `out` has a second partition, which needs an operator.
+    has_failed_partition: bool,
+    /// A topic that is deleted here after the round has read the ends.
+    deleted: Option<&'static str>,
     /// How many results the source has beyond our log's end.
     uncopied: i64,
     /// How many results it had written when it was reset to the start.
@@ -35,6 +39,8 @@ impl Job {
             output,
             fault: None,
             has_failed_topic,
+            has_failed_partition: false,
+            deleted: None,
             uncopied: 0,
             reset_at: 0,
             now,
@@ -71,6 +77,13 @@ impl Job {
                 member.map(|member| TopicPosition { id: ID, member, partitions: [(0, Some(status))].into() });
             positions.topics.extend(position.map(|position| (name.into(), position)));
         }
+        if self.has_failed_partition {
+            let fault = Some(MirrorFault { kind: MirrorFaultKind::Authorization, detail: String::new() });
+            let status = MirrorPartitionStatus { fault, ..MirrorPartitionStatus::default() };
+            checkpoint.ends.get_mut("out").unwrap().partitions.insert(1, Some(Offset(9)));
+            positions.topics.get_mut("out").unwrap().partitions.insert(1, Some(status));
+        }
+        positions.topics.retain(|name, _| Some(&**name) != self.deleted);
         let decision = self.checkpoints.decide(&self.mirror, &checkpoint, &positions, &self.copies, self.now);
         let copy = self.checkpoints.offsets(&checkpoint, &positions, &decision, &[]).remove(0);
         self.copies.may_be_ahead = copy.may_be_ahead || self.copies.may_be_ahead && !self.checkpoints.has_caught_up();
@@ -177,6 +190,40 @@ fn a_new_coordinator_lists_a_recovering_topic_beside_a_failed_one() {
         unverified.filter_map(|it| it.resource.clone()).collect::<Vec<_>>().join(",")
     });
     assert_eq!(listed, ["failed,out", "failed,out", "failed", "failed"]);
+}
+
+#[test]
+fn a_failed_partition_is_reported_while_the_others_of_its_topic_lag() {
+    let mut job = Job { has_failed_partition: true, ..Job::new("") };
+    job.round(10, 5);
+    assert_eq!((job.round(20, 10).0, job.copies.may_be_ahead), (10, true));
+}
+
+#[test]
+fn a_failed_topic_that_is_deleted_here_is_reported_until_its_new_copy_has_caught_up() {
+    let mut job = Job { fault: Some(MirrorFaultKind::Authorization), ..Job::new("") };
+    job.round(10, 5);
+    (job.fault, job.deleted) = (None, Some("out"));
+    job.round(10, 0);
+    job.deleted = None;
+    let is_flagged = [0, 10].map(|output| {
+        job.round(10, output);
+        job.copies.may_be_ahead
+    });
+    assert_eq!(is_flagged, [true, false]);
+}
+
+#[test]
+fn passing_an_older_checkpoint_does_not_catch_up_with_the_offsets() {
+    let mut job = Job::new("");
+    job.round(10, 5);
+    let held = job.checkpoints.held.take();
+    job.fault = Some(MirrorFaultKind::Authorization);
+    job.round(20, 5);
+    // During a partial stop, a topic that is not released can keep an older checkpoint held.
+    (job.fault, job.checkpoints.held) = (None, held);
+    job.round(30, 10);
+    assert!(job.copies.may_be_ahead);
 }
 
 #[test]
