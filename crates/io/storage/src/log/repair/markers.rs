@@ -193,8 +193,10 @@ impl Log {
         for (offset, ((id, first), kind)) in markers {
             // The index has the original start, which compaction may have removed.
             let transaction = (id, discard.open.remove(&id).unwrap_or(first).max(first));
-            // An earlier gap of this repair may have been too small.
-            repair.ambiguous.retain(|ambiguous| *ambiguous != transaction);
+            // An earlier gap may have been too small. This marker makes up for that, unless records lie in between.
+            if !discard.continued.remove(&id) {
+                repair.ambiguous.retain(|ambiguous| *ambiguous != transaction);
+            }
             let epoch = self.epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
             bytes.extend(marker((id, self.producer_epoch(discard, transaction)?), kind, time, offset, epoch));
         }

@@ -429,6 +429,17 @@ fn the_discard_of_unexplained_gaps_applies_a_reported_commit_to_no_later_transac
 }
 
 #[test]
+fn a_transaction_without_room_for_its_marker_stays_ambiguous_if_its_producer_goes_on() {
+    // Offset 2 can end only one of the two transactions, and both producers write again before the next gap.
+    let script = [(0, (0, None)), (1, (1, None)), (3, (1, None)), (4, (0, None)), (7, (2, None))];
+    let (_, _node, mut log) = open_with_gaps(&script);
+    repair_with(&mut log, |log, repair| {
+        log.give_up(repair, repair.remaining().remove(0), &[], log.end()).unwrap();
+        assert_eq!(repair.ambiguous(), [(ProducerId(1), Offset(1))]);
+    });
+}
+
+#[test]
 fn the_discard_of_an_unexplained_gap_does_not_trust_the_next_commit_marker() {
     // The gap may have had an abort marker, and the records of the transaction that is committed after it.
     let (_, _node, mut log) = open_with_gaps(&[(0, (0, None)), (3, (0, Some(ControlRecordType::Commit)))]);
