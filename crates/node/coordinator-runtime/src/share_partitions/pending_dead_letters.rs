@@ -105,7 +105,7 @@ impl SharePartitionManager {
 
     /// Reads the whole state only if the group has one, because Apache Kafka logs any other read as an error.
     pub(super) fn continue_check(&self, key: SharePartitionKey, epoch: LeaderEpoch, summary: &Response, now: Now) {
-        if summary.error.is_none() && summary.start != Offset::NONE {
+        if summary.error.is_none() && (summary.state_epoch > 0 || summary.start != Offset::NONE) {
             self.send(key.clone(), Body::Read { leader_epoch: epoch }, Recipient::Checking(key), now);
         } else {
             self.finish_check(&key, summary, now);
