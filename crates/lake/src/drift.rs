@@ -254,7 +254,6 @@ impl Drift {
         if earlier.finished_snapshot().is_some() && self.boundary() == earlier.boundary() {
             self.snapshots.forget();
             self.reused.clear();
-            self.has_unobserved_rows = false;
         }
     }
 
@@ -322,6 +321,7 @@ impl Drift {
     pub(crate) fn pruned(&mut self, mode: Mode, has_other_stale_rows: bool) {
         self.marks.retain(|mark| mode.is_keyed() || mark.cause != Cause::Failover);
         self.has_stale_rows = has_other_stale_rows || self.marks.iter().any(|mark| mark.leaves_stale_rows());
+        self.has_unobserved_rows = false;
         // Pruning has required that the table has all of the latest snapshot, which the next one can then confirm.
         self.finished.clear();
         if self.has_stale_rows {

@@ -54,7 +54,6 @@ mod retention;
 mod rewrite;
 mod rollback;
 mod serve;
-mod source_tables;
 mod statistics;
 mod store;
 mod stored_rows;
@@ -116,9 +115,8 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
         TableAction::Resume { change, keep_offsets } => {
             resume::run(&*catalog, &find(change, "resume").await?, *keep_offsets, target, consent(change)).await
         }
-        TableAction::Prune { change, registry } => {
-            let source = (&**target, crate::registry(registry.as_deref())?);
-            prune::prune(&*catalog, &find(change, "prune").await?, source, consent(change)).await
+        TableAction::Prune { change, single_source } => {
+            prune::prune(&*catalog, &find(change, "prune").await?, *single_source, target, consent(change)).await
         }
         TableAction::Dismiss(change) => {
             prune::dismiss(&*catalog, &find(change, "change").await?, consent(change)).await

@@ -52,10 +52,9 @@ pub enum TableAction {
     Prune {
         #[command(flatten)]
         change: TableChange,
-        /// Use the schema registry at this URL instead of the _schemas topic [default: schema.registry.url from
-        /// --command-config]
-        #[arg(long, value_name = "URL")]
-        registry: Option<String>,
+        /// Confirm that the topic has only one source table. Required once if Milena 0.2.0 has synced the table
+        #[arg(long)]
+        single_source: bool,
     },
     /// Stop reporting a table's problems, and keep the table as it is
     ///

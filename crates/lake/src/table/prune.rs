@@ -1,9 +1,6 @@
 //! `milena table prune` and `milena table dismiss`, which end a table's problems by deleting or by keeping its rows.
 
-use std::{
-    io::{self, Write as _},
-    sync::Arc,
-};
+use std::io::{self, Write as _};
 
 use anyhow::{Result, bail};
 use client::{Cluster, cluster::Topic};
@@ -11,7 +8,6 @@ use roaring::RoaringBitmap;
 use serde_json::{Value, json};
 use tools_common::{
     human::{self, counted},
-    schemas::Urls,
     table_problem::{Cause, Kind, Problem},
     target::Target,
 };
@@ -22,19 +18,15 @@ use super::{
     keyed::{Keyed, Resources, Selection},
     list::{self, Consent},
     problems::{self, Report},
-    source_tables::{self, SourceTables},
     upkeep::Sizes,
 };
-use crate::{drift::NoSnapshot, rows::change::Mode, sql};
+use crate::{rows::change::Mode, sql};
 
 /// How often a change is planned again after a writer has committed first.
 const ATTEMPTS_MAX: usize = 50;
 
 /// It only deletes rows, for which these sizes do not matter.
 const MEMORY_BYTES: usize = 256 << 20;
-
-/// The cluster, and the value of `--registry`.
-type Source<'a> = (&'a Target, Option<Urls>);
 
 /// The rows to delete, and for a snapshot, the timestamp of its last event.
 fn selection(table: &Table, offsets: &Offsets, partitions: usize) -> Result<(Selection, Option<i64>), TableError> {
@@ -50,34 +42,15 @@ fn selection(table: &Table, offsets: &Offsets, partitions: usize) -> Result<(Sel
 }
 
 /// The rows to delete, and the number of partitions for which that holds.
-async fn plan(table: &Table, offsets: &Offsets, source: Source<'_>) -> Result<(Selection, usize)> {
+async fn plan(table: &Table, offsets: &Offsets, target: &Target) -> Result<(Selection, usize)> {
     let (planned, ended_at) = selection(table, offsets, offsets.partitions())?;
     let Some(ended_at) = ended_at else { return Ok((planned, offsets.partitions())) };
-    let cluster = Cluster::connect(source.0.options.clone().with_failover()).await?;
+    let cluster = Cluster::connect(target.options.clone().with_failover()).await?;
     let topic = list::topic_of(table, &cluster).await?;
     table.check_not_stopped()?;
     table.check(&topic)?;
     check_synced(&table.name, offsets, ended_at, &cluster, &topic).await?;
-    let planned = selection(table, offsets, topic.partitions.len())?.0;
-    if offsets.drift.has_unobserved_rows {
-        check_single_source(&table.name, &topic, source).await?;
-    }
-    Ok((planned, topic.partitions.len()))
-}
-
-/// The snapshot of one source table does not replace the rows of another.
-async fn check_single_source(name: &str, topic: &Topic, (target, registry): Source<'_>) -> Result<()> {
-    let engine = Arc::new(sql::Engine::new(MEMORY_BYTES as u64, options::Sample::Ends, false)?.for_tables());
-    let user = sql::User::connect(engine, target.options.clone(), registry).await?;
-    match source_tables::count(&user, topic, name).await? {
-        SourceTables::AtMostOne => Ok(()),
-        SourceTables::Several => {
-            bail!("cannot prune table '{name}': {}; `milena table dismiss` keeps its rows", NoSnapshot::SeveralTables)
-        }
-        SourceTables::Unknown => {
-            bail!("cannot prune table '{name}': its topic's events cannot be decoded; specify their --registry")
-        }
-    }
+    Ok((selection(table, offsets, topic.partitions.len())?.0, topic.partitions.len()))
 }
 
 /// The last event of a snapshot says nothing about the events in other partitions.
@@ -152,7 +125,13 @@ fn may_have_rows(table: &Table, offsets: &Offsets) -> Result<bool, TableError> {
     Ok(if table.mode()?.is_keyed() { offsets.drift.has_stale_rows } else { offsets.drift.has(Cause::Failover) })
 }
 
-pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, source: Source<'_>, consent: Consent) -> Result<()> {
+pub(super) async fn prune(
+    catalog: &dyn Catalog,
+    table: &Table,
+    is_single_source: bool,
+    target: &Target,
+    consent: Consent,
+) -> Result<()> {
     let (name, offsets, manifests) = (&table.name, Offsets::of(&table.metadata)?, Manifests::default());
     let result = |rows: u64, needed: bool, done: bool| {
         let topic = table.topic();
@@ -162,7 +141,14 @@ pub(super) async fn prune(catalog: &dyn Catalog, table: &Table, source: Source<'
         let text = format!("Table {name} has no rows to prune. No changes were made.");
         return consent.print(&result(0, false, false), &text);
     }
-    let (planned, partitions) = plan(table, &offsets, source).await?;
+    let (planned, partitions) = plan(table, &offsets, target).await?;
+    // The topic cannot tell either, because the events of a quiet source table expire.
+    if offsets.drift.has_unobserved_rows && !is_single_source {
+        bail!(
+            "cannot prune table '{name}': Milena 0.2.0 did not record whether its topic combines several source \
+             tables, of which a snapshot may include only some. If there is only one, add --single-source"
+        );
+    }
     let base = Base { catalog, manifests: &manifests, table };
     let mut keyed = Keyed::new(Resources::new(Sizes::new(MEMORY_BYTES)));
     let rows = count(&keyed.select(base, &planned, usize::MAX).await?);

@@ -87,23 +87,18 @@ def crashed_snapshot(site: Site) -> None:
 
 
 def upgraded_table(site: Site) -> None:
-    """A snapshot has only one source table, and release 0.2.0 has not recorded whether the topic has others."""
-
-    def of_table(table: str, op: str, key: int, marker: str = "false") -> Record:
-        source = {"snapshot": marker, "lsn": 1, "table": table}
-        return plain({"after": {"id": key}, "source": source, "op": op}, f'{{"id":{key}}}')
-
-    for topic, other, code in [("single", "a", 0), ("sharded", "b", 1)]:
-        site.create(topic)
-        site.write(topic, [of_table("a", "c", 1), of_table("a", "c", 2), of_table(other, "c", 3)])
-        sync(site, topic, "--mode", "debezium", *PLACE)
-        for file in (site.home / f"lake/kafka/{topic}_latest/metadata").glob("*.metadata.json"):
-            text = file.read_text().replace('"milena.drift"', '"unknown"')
-            file.write_text(text.replace(r"\"current_at\"", r"\"key_fields\":[\"id\"],\"current_at\""))
-        site.write(topic, [of_table("a", "r", 1, "first"), of_table("a", "r", 2, "last")])
-        expect("a snapshot of one table", causes(site, topic), ["not_in_snapshot"])
-        found, _, said = site.attempt("table", "prune", f"{topic}_latest", "--yes", *PLACE)
-        expect(said, (found, "several source tables" in said), (code, bool(code)))
+    """Release 0.2.0 has not recorded whether the row that a snapshot lacks is from another source table."""
+    site.create("old")
+    site.write("old", snapshot(1, 2, 3))
+    sync(site, "old", "--mode", "debezium", *PLACE)
+    for file in (site.home / "lake/kafka/old_latest/metadata").glob("*.metadata.json"):
+        text = file.read_text().replace('"milena.drift"', '"unknown"')
+        file.write_text(text.replace(r"\"current_at\"", r"\"key_fields\":[\"id\"],\"current_at\""))
+    site.write("old", snapshot(1, 2))
+    expect("its first snapshot", causes(site, "old"), ["not_in_snapshot"])
+    code, _, said = site.attempt("table", "prune", "old_latest", "--yes", *PLACE)
+    expect(said, (code, "--single-source" in said), (1, True))
+    expect("the prune", (prune(site, "old_latest", "--yes", "--single-source"), causes(site, "old")), ((1, True), []))
 
 
 def append_table(site: Site) -> None:
