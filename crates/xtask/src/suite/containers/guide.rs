@@ -41,10 +41,10 @@ pub(super) fn compose(host: &Host) -> Result<()> {
     host.podman.with_health_checks(|| {
         host.shell_in("", &start)?;
         let (load, before) = (Load::start(&client)?, ids()?);
-        host.shell_in("packaging", &block("can-stop")?)?;
+        let printed = host.shell_in("packaging", &format!("exec 2>&1\n{}", block("can-stop")?))?;
         // The guide's loop succeeds even if it stops early.
         let after = ids()?;
-        ensure!(after.lines().filter(|id| !before.contains(id)).count() == 3, "the restart skipped a node");
+        ensure!(after.lines().filter(|id| !before.contains(id)).count() == 3, "the restart skipped a node: {printed}");
         let written = load.finish()?;
 
         host.shell_in("packaging", "docker compose down; docker compose up --wait")?;
