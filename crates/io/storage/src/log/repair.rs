@@ -85,7 +85,8 @@ pub struct Repair {
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
-    ambiguous: Vec<(ProducerId, Offset)>,
+    /// Each with the end of the first gap that had no room for its marker.
+    ambiguous: SortedMap<(ProducerId, Offset), Offset>,
     /// The producers whose transactions are kept, by the offset at which they were [settled](Log::settle).
     settled: SortedMap<Offset, SortedSet<ProducerId>>,
     /// Whether the added batches may have aborted records.
@@ -410,7 +411,7 @@ impl Log {
             unexplained: Vec::new(),
             given_up: Vec::new(),
             presumed_aborted: Vec::new(),
-            ambiguous: Vec::new(),
+            ambiguous: SortedMap::new(),
             settled: SortedMap::new(),
             may_have_aborted: false,
             markers: SortedMap::new(),

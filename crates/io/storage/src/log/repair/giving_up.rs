@@ -38,19 +38,12 @@ pub(super) struct Discard<'a> {
     pub(super) compacted_away: SortedMap<(ProducerId, Offset), ProducerEpoch>,
     /// Those with records that have survived a compaction, which removes aborted ones.
     pub(super) survivors: SortedSet<(ProducerId, Offset)>,
-    /// The producers of open transactions with records after a gap, which may belong to their next transactions.
-    pub(super) continued: SortedSet<ProducerId>,
 }
 
 impl Discard<'_> {
     /// Passes a batch between two unexplained gaps.
     fn track(&mut self, header: &BatchHeader) {
         let id = header.producer_id;
-        if header.attributes.is_control() {
-            self.continued.remove(&id);
-        } else if self.open.contains_key(&id) {
-            self.continued.insert(id);
-        }
         // An abort would now hide records, so the transaction no longer counts as compacted away.
         if header.record_count > 0
             && let Some(first) = self.open.get(&id)

@@ -82,8 +82,23 @@ impl Repair {
     /// The same for those that may have ended in a gap with too few offsets for their markers. This repair would give
     /// them the outcome of their producers' next transactions, which may expose aborted records.
     #[must_use]
-    pub fn ambiguous(&self) -> &[(ProducerId, Offset)] {
-        &self.ambiguous
+    pub fn ambiguous(&self) -> Vec<(ProducerId, Offset)> {
+        self.ambiguous.keys().copied().collect()
+    }
+
+    /// A marker at `offset` makes up for an earlier gap that was too small, unless the producer has written in between:
+    /// those records may belong to its next transaction.
+    fn resolve_ambiguity(&mut self, transaction: Transaction, offset: Offset) -> Result<(), DiskError> {
+        let Some(&since) = self.ambiguous.get(&transaction) else { return Ok(()) };
+        let mut has_written = false;
+        let is_valid = self.each_header_from(since, |header| {
+            has_written = header.base_offset < offset && header.producer_id == transaction.0;
+            header.base_offset < offset && !has_written
+        })?;
+        if is_valid && !has_written {
+            self.ambiguous.remove(&transaction);
+        }
+        Ok(())
     }
 }
 
@@ -170,7 +185,7 @@ impl Log {
             others[urgent..].sort_by_key(|((id, _), _)| needs[id]);
             for &(transaction @ (id, _), outcome) in &others[free.len()..] {
                 if needs[&id] != Need::None || deadlines.contains_key(&id) {
-                    repair.ambiguous.push(transaction);
+                    repair.ambiguous.entry(transaction).or_insert(offsets.end);
                 } else if outcome == Outcome::PresumedAborted {
                     repair.presumed_aborted.push(transaction);
                 }
@@ -178,7 +193,7 @@ impl Log {
         }
         for (offset, (transaction, outcome)) in free.into_iter().zip(others) {
             if deadlines.get(&transaction.0).is_some_and(|deadline| *deadline < offset) {
-                repair.ambiguous.push(transaction);
+                repair.ambiguous.entry(transaction).or_insert(offsets.end);
                 continue;
             }
             let kind = if outcome == Outcome::Committed { ControlRecordType::Commit } else { ControlRecordType::Abort };
@@ -193,10 +208,7 @@ impl Log {
         for (offset, ((id, first), kind)) in markers {
             // The index has the original start, which compaction may have removed.
             let transaction = (id, discard.open.remove(&id).unwrap_or(first).max(first));
-            // An earlier gap may have been too small. This marker makes up for that, unless records lie in between.
-            if !discard.continued.remove(&id) {
-                repair.ambiguous.retain(|ambiguous| *ambiguous != transaction);
-            }
+            repair.resolve_ambiguity(transaction, offset)?;
             let epoch = self.epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
             bytes.extend(marker((id, self.producer_epoch(discard, transaction)?), kind, time, offset, epoch));
         }

@@ -431,12 +431,18 @@ fn the_discard_of_unexplained_gaps_applies_a_reported_commit_to_no_later_transac
 #[test]
 fn a_transaction_without_room_for_its_marker_stays_ambiguous_if_its_producer_goes_on() {
     // Offset 2 can end only one of the two transactions, and both producers write again before the next gap.
-    let script = [(0, (0, None)), (1, (1, None)), (3, (1, None)), (4, (0, None)), (7, (2, None))];
-    let (_, _node, mut log) = open_with_gaps(&script);
-    repair_with(&mut log, |log, repair| {
-        log.give_up(repair, repair.remaining().remove(0), &[], log.end()).unwrap();
-        assert_eq!(repair.ambiguous(), [(ProducerId(1), Offset(1))]);
-    });
+    let commit = Some(ControlRecordType::Commit);
+    let script = [(0, (0, None)), (1, (1, None)), (3, (1, None)), (4, (0, None)), (7, (0, commit)), (8, (1, commit))];
+    for first_end in [3, 9] {
+        let (_, _node, mut log) = open_with_gaps(&script);
+        repair_with(&mut log, |log, repair| {
+            log.give_up(repair, repair.remaining()[0].start..Offset(first_end), &[], log.end()).unwrap();
+            while let Some(offsets) = repair.next_lost() {
+                log.give_up(repair, offsets, &[], log.end()).unwrap();
+            }
+            assert_eq!(repair.ambiguous(), [(ProducerId(1), Offset(1))], "the first request ends at {first_end}");
+        });
+    }
 }
 
 #[test]
