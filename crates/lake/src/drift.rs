@@ -201,11 +201,16 @@ impl Drift {
         }
     }
 
-    /// The state of a table without rows.
+    /// Keeps only what is known about the source tables and the columns.
     fn emptied(&self) -> Self {
         let mut snapshots = self.snapshots.clone();
         snapshots.forget();
-        Self { snapshots, accepted: self.accepted.clone(), ..Self::default() }
+        Self {
+            snapshots,
+            has_unobserved_rows: self.has_unobserved_rows,
+            accepted: self.accepted.clone(),
+            ..Self::default()
+        }
     }
 
     /// Accepts the table as it is.
@@ -213,7 +218,7 @@ impl Drift {
         (self.marks, self.has_stale_rows) = (Vec::new(), false);
         // The rest of a snapshot that is under way must not pass for a whole one.
         if self.finished_snapshot().is_some() {
-            *self = Self { has_unobserved_rows: self.has_unobserved_rows, ..self.emptied() };
+            *self = self.emptied();
         }
     }
 

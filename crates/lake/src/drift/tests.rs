@@ -500,6 +500,20 @@ fn a_run_that_may_continue_a_snapshot_of_an_earlier_release_includes_the_next_on
 }
 
 #[test]
+fn only_pruning_accounts_for_the_rows_of_an_earlier_release() {
+    let mut source = Source::new(1);
+    source.stream("c", &[1, 2, 3]);
+    let mut table = Table { drift: Drift::unobserved(0..1), ..source.synced() };
+    assert!(table.drift.for_new_topic().has_unobserved_rows);
+    source.snapshot(&[1, 2]);
+    source.sync(&mut table);
+    table.drift.dismiss();
+    source.sync(&mut table);
+    assert!(table.drift.has_unobserved_rows);
+    assert_eq!((source.repair(&mut table, &[1, 2]), table.drift.has_unobserved_rows), (Ok(vec![1, 2]), false));
+}
+
+#[test]
 fn a_snapshot_that_has_lost_events_confirms_no_later_one() {
     let mut source = Source::new(2);
     source.stream("c", &[9]);
