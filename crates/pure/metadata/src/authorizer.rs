@@ -292,7 +292,8 @@ impl AclsImage {
         let denies =
             |acl: &Arc<Acl>| !is_allow(acl) && self.is_from(acl, asker.host) && covers(acl, Operation::Describe);
         let is_denied = |principal| self.of_principal(principal, ResourceKind::Topic).any(denies);
-        self.decide(asker, Operation::Describe, Resource::topic(ANY), false).is_allowed
+        // Only the wildcard matches an empty name.
+        self.decide(asker, Operation::Describe, Resource::topic(""), false).is_allowed
             && ![asker.principal, EVERYONE].into_iter().any(is_denied)
     }
 

@@ -148,6 +148,7 @@ fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
     const DESCRIBE: i8 = 8;
     const DESCRIBE_CONFIGS: i8 = 10;
     const DENY: i8 = 2;
+    const PREFIXED: i8 = 4;
     let on_topic = |user, name: &'static str| AclCreation {
         resource_name: name.into(),
         resource_pattern_type: 3,
@@ -163,6 +164,7 @@ fn describe_configs_on_the_cluster_names_no_hidden_mirror_topic() {
     let creations = vec![
         acl("ann", WHOLE, DESCRIBE_CONFIGS),
         on_topic("ann", "orders"),
+        AclCreation { resource_pattern_type: PREFIXED, ..on_topic("ann", "*") },
         acl("admin", WHOLE, DESCRIBE_CONFIGS),
         acl("admin", WHOLE, ALTER),
         acl("monitor", WHOLE, DESCRIBE_CONFIGS),
