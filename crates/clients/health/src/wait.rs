@@ -78,13 +78,17 @@ pub async fn check_stop(
     let mut last_response = started;
     loop {
         let attempt = Instant::now();
-        match ClusterSnapshot::for_stop(admin, node).await.map(|snapshot| can_stop(&snapshot, node)) {
+        let result = ClusterSnapshot::for_stop(admin, node, wait).await.map(|snapshot| match snapshot {
+            Some(snapshot) => can_stop(&snapshot, node),
+            None => Err(vec![Blocker::NoActiveController]),
+        });
+        match result {
             Ok(Ok(impact)) if impact.oldest_check.is_some_and(|age| age > attempt - started) => {}
             Ok(Err(blockers)) if wait => {
                 last_response = Instant::now();
                 on_blocked(&blockers);
             }
-            // While a controller restarts, there may be none for a moment.
+            // A broker may be restarting.
             Err(error) if wait && !error.is_denied() && last_response.elapsed() <= timeout => {}
             result => return result,
         }

@@ -1,10 +1,10 @@
 //! Controllers that are down, have a new disk, or lack a role.
 
-use std::fs;
+use std::{fs, time::Duration};
 
-use testkit::ports::free_port;
+use testkit::{ports::free_port, process::Background};
 
-use super::site::{BROKER, COMBINED, CONTROLLER, Site, run};
+use super::site::{BROKER, COMBINED, CONTROLLER, Site, run, shell};
 use crate::console::Console;
 
 #[test]
@@ -49,6 +49,20 @@ fn a_broker_that_is_cut_off_from_the_controller_does_not_say_that_there_is_none(
     site.until(|| {
         Some(page()).filter(|page| page.contains("Broker 2 is down") && !page.contains("no active controller"))
     });
+}
+
+#[test]
+fn a_rolling_restart_waits_for_a_controller() {
+    const LIMIT: Duration = Duration::from_mins(5);
+    let mut site = Site::of(&[1], &[2]);
+    site.wait_for_brokers(2);
+    site.kill(1);
+    let line = format!("exec milena -b {} cluster can-stop 2 --wait", site.address(2));
+    let mut can_stop = Background::start(&mut shell(&line)).unwrap();
+    let first = can_stop.wait_for("output", LIMIT, |lines| lines.first().cloned()).unwrap();
+    assert!(first.starts_with("Waiting: no active controller responds"), "{first}");
+    site.start(1);
+    assert!(can_stop.wait(LIMIT).unwrap().success(), "{:?}", can_stop.lines());
 }
 
 #[test]

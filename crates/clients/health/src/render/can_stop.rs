@@ -65,7 +65,7 @@ impl fmt::Display for Blocker {
         match self {
             Self::WrongScope => f.write_str("the snapshot was not collected for stopping this node"),
             Self::NoActiveController => {
-                f.write_str("there is no active controller. Run `milena cluster describe` for details")
+                f.write_str("no active controller responds. Run `milena cluster describe` for details")
             }
             // With an expired certificate, a node may be unable to report that its files have been replaced.
             Self::OwnCertificateExpired { node, renewal } => write!(

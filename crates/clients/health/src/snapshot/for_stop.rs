@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use client::{Admin, instant::now};
+use client::{Admin, admin::AdminError, cluster::ClusterError, connection::CallError, instant::now};
 use protocol::{
     status::Sections,
     types::{BrokerId, Timestamp},
@@ -39,12 +39,13 @@ struct UnknownNode(BrokerId);
 impl Guard for UnknownNode {}
 
 impl ClusterSnapshot {
-    /// Collects what [`can_stop`](crate::can_stop()) needs for this node.
+    /// Collects what [`can_stop`](crate::can_stop()) needs for this node. For a caller that `waits`, a controller that
+    /// does not respond is not an error, but `None`.
     ///
     /// # Errors
     /// The node does not exist, ACLs may hide some of its topics, or an essential request failed.
-    pub(crate) async fn for_stop(admin: &Admin, node: BrokerId) -> Result<Self, Error> {
-        collect(admin, node).await.requires([
+    pub(crate) async fn for_stop(admin: &Admin, node: BrokerId, waits: bool) -> Result<Option<Self>, Error> {
+        collect(admin, node, waits).await.requires([
             RequiredAcl::cluster(Describe),
             RequiredAcl::cluster(DescribeConfigs),
             RequiredAcl::topic(Describe, "*"),
@@ -53,10 +54,14 @@ impl ClusterSnapshot {
     }
 }
 
-async fn collect(admin: &Admin, node: BrokerId) -> Result<ClusterSnapshot, Error> {
+async fn collect(admin: &Admin, node: BrokerId, waits: bool) -> Result<Option<ClusterSnapshot>, Error> {
     let mut snapshot = ClusterSnapshot::new(admin.describe_cluster().await?, Vec::new(), now());
     snapshot.uses_tls = admin.cluster().options().connect.tls.is_some();
-    snapshot.quorum = admin.describe_quorum().await?;
+    snapshot.quorum = match admin.describe_quorum().await {
+        // The broker has just responded, but holds this request until it reaches a controller.
+        Err(AdminError::Cluster(ClusterError::Call(CallError::TimedOut { .. }))) if waits => return Ok(None),
+        quorum => quorum?,
+    };
     if !snapshot.is_voter(node) && !snapshot.is_broker(node) {
         return Err(UnknownNode(node).into());
     }
@@ -67,7 +72,7 @@ async fn collect(admin: &Admin, node: BrokerId) -> Result<ClusterSnapshot, Error
     let voters_since = voters.map(|voter| voter.last_caught_up.max(voter.last_fetch)).max().unwrap_or(Timestamp::NONE);
     snapshot.scope = Scope::Stop { node, voters_since };
     if snapshot.quorum.as_ref().is_some_and(|quorum| active(quorum).is_none()) {
-        return Ok(snapshot);
+        return Ok(Some(snapshot));
     }
 
     let visibility = acl_visibility::of_broker(admin, &snapshot.cluster.nodes, node).await;
@@ -92,7 +97,7 @@ async fn collect(admin: &Admin, node: BrokerId) -> Result<ClusterSnapshot, Error
     }
     // A certificate may have expired in the meantime.
     snapshot.taken_at = now();
-    Ok(snapshot)
+    Ok(Some(snapshot))
 }
 
 /// Opens a new connection to each broker that is not fenced, and requests its status.
