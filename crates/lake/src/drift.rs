@@ -24,6 +24,7 @@
 //!
 //! Pure: no IO, no clock, no randomness.
 
+mod key_sample;
 mod schemas;
 mod snapshots;
 #[cfg(test)]

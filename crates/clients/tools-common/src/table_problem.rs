@@ -136,7 +136,9 @@ impl Cause {
             Self::LostRecords => "the topic lost records after they were synced, possibly in an unclean election",
             Self::Failover => "it had records that never reached the mirror that it continued with",
             Self::TopicReplaced => "its topic was re-created or belongs to another cluster",
-            Self::SnapshotUnfinished => "a new Debezium snapshot has started, but has not finished",
+            Self::SnapshotUnfinished => {
+                "a new Debezium snapshot has started, but its events do not show it from start to end"
+            }
             Self::NotInSnapshot => "some rows were not in the latest Debezium snapshot",
             Self::Truncate => "a truncate event cannot be applied to a topic with several partitions",
             Self::SharedTruncate => "the truncate event of one source table deleted the rows of the others",
@@ -166,7 +168,7 @@ impl Problem {
         );
         match self.fix {
             Fix::Snapshot => format!("Take {snapshot}"),
-            Fix::AwaitSnapshot => format!("Wait until it has finished. If it was interrupted, take {snapshot}"),
+            Fix::AwaitSnapshot => format!("Wait until it has finished. If the problem remains, take {snapshot}"),
             Fix::RepeatSnapshot => format!(
                 "The events do not prove that this snapshot is complete, so a second one has to confirm it. Take \
                  {snapshot}"

@@ -9,8 +9,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Mark, Position};
-use crate::rows::event::{Marker, SnapshotEvent};
+use super::{Mark, Position, key_sample::KeySample};
+use crate::rows::{
+    change::Change,
+    event::{Marker, SnapshotEvent},
+};
 
 /// Consecutive snapshot events in one partition. It spans several snapshots if their markers went to other partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +37,12 @@ struct Run {
     gap: Option<Gap>,
     /// Whether another kind of event has followed.
     is_closed: bool,
+    /// Empty unless the next snapshot could pass for the rest of this one.
+    #[serde(default, skip_serializing_if = "KeySample::is_empty")]
+    keys: KeySample,
+    /// The timestamp of the latest event whose key came again, and so belongs to an earlier snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    repeated: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +63,27 @@ impl Run {
     /// When its partition's latest snapshots ended, oldest first.
     fn ends(&self, connector_run: Option<u32>) -> impl Iterator<Item = i64> {
         self.previous_end.into_iter().chain(self.is_over(connector_run).then_some(self.ended_at))
+    }
+
+    fn extend(&mut self, at: Position, event: SnapshotEvent<'_>, change: Change<'_>) {
+        if self.source_position != event.position {
+            (self.source_position, self.position_start) = (event.position.to_owned(), at.offset);
+        }
+        (self.ended_at, self.has_last) = (at.timestamp, event.marker == Marker::Last);
+        // MongoDB's connector marks only the end of its last collection, and only the run ID shows a restart.
+        let may_end_unnoticed = event.marker == Marker::Unmarked || event.connector_run.is_none();
+        if let Change::Upsert(key) = change
+            && (may_end_unnoticed || !self.keys.is_empty())
+        {
+            self.repeated = self.repeated.max(self.keys.observe(key, at.timestamp));
+        }
+        if self.has_last {
+            self.keys = KeySample::default();
+        }
+    }
+
+    fn close(&mut self) {
+        (self.is_closed, self.keys) = (true, KeySample::default());
     }
 
     /// Without the first marker, an event can only start a snapshot if it is known not to continue one.
@@ -85,24 +115,20 @@ impl Snapshots {
     }
 
     /// `table` is empty if the record does not name one, and `event` is `None` outside of snapshots.
-    pub(super) fn observe(&mut self, at: Position, table: &str, event: Option<SnapshotEvent<'_>>) {
+    pub(super) fn observe(&mut self, at: Position, table: &str, event: Option<SnapshotEvent<'_>>, change: Change<'_>) {
         let (is_next_table, gap) = (self.note_table(table), self.gaps.remove(&at.partition));
         let run = self.runs.get_mut(&at.partition);
-        let Some(SnapshotEvent { marker, position, connector_run }) = event else {
-            return run.into_iter().for_each(|run| run.is_closed = true);
+        let Some(event @ SnapshotEvent { marker, position, connector_run }) = event else {
+            return run.into_iter().for_each(Run::close);
         };
         // A retried batch repeats earlier timestamps, and its originals are not a previous snapshot.
         let previous_end = run.iter().flat_map(|run| run.ends(connector_run)).filter(|end| *end < at.timestamp).last();
         let is_over = run.as_ref().is_some_and(|run| run.is_over(connector_run));
         let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
-            if run.source_position != position {
-                (run.source_position, run.position_start) = (position.to_owned(), at.offset);
-            }
-            (run.ended_at, run.has_last) = (at.timestamp, marker == Marker::Last);
-            return;
+            return run.extend(at, event, change);
         }
-        let run = Run {
+        let mut run = Run {
             start: at.offset,
             source_position: position.to_owned(),
             position_start: at.offset,
@@ -111,10 +137,13 @@ impl Snapshots {
             ended_at: at.timestamp,
             previous_end,
             first_marker: marker,
-            has_last: marker == Marker::Last,
+            has_last: false,
             gap,
             is_closed: false,
+            keys: KeySample::default(),
+            repeated: None,
         };
+        run.extend(at, event, change);
         self.runs.insert(at.partition, run);
     }
 
@@ -191,7 +220,7 @@ impl Snapshots {
         let has_start = first.is_some() || start.first_marker == Marker::Unmarked && started_at > start.started_at;
         let has_both_ends = has_start && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
-        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker })
+        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker }.unless_keys_repeat())
     }
 }
 
@@ -209,6 +238,16 @@ pub(super) struct Snapshot<'a> {
 }
 
 impl Snapshot<'_> {
+    /// If a key repeats, these are several snapshots, and nothing shows where the latest one starts. All of their rows
+    /// are then in doubt until the next one.
+    fn unless_keys_repeat(self) -> Self {
+        let start = if self.has_first_marker { self.started_at } else { self.earliest_time() };
+        if self.runs.values().all(|run| run.repeated < Some(start)) {
+            return self;
+        }
+        Self { previous_end: Some(self.latest_time()), has_both_ends: false, ..self }
+    }
+
     /// Whether all of the snapshot came after a mark.
     pub(super) fn follows(&self, mark: Mark) -> bool {
         let is_later = mark.at.timestamp < self.started_at;

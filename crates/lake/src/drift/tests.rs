@@ -2,7 +2,7 @@
 
 mod faults;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use protocol::records::Header;
@@ -40,7 +40,7 @@ struct Logged {
     at: Position,
     key: Option<String>,
     value: String,
-    run_id: String,
+    run_id: Option<String>,
 }
 
 /// A database table, and the topic that its connector writes.
@@ -53,13 +53,15 @@ struct Source {
     columns: Vec<Value>,
     lsn: i64,
     restarts: u32,
+    sends_run_id: bool,
     log: Vec<Logged>,
 }
 
 impl Source {
     fn new(partitions: i32) -> Self {
         let columns = vec![column("id", "int32"), column("a", "string")];
-        Self { partitions, name: ("table", "t"), key: Some("id"), columns, lsn: 0, restarts: 0, log: Vec::new() }
+        let (name, key) = (("table", "t"), Some("id"));
+        Self { partitions, name, key, columns, lsn: 0, restarts: 0, sends_run_id: true, log: Vec::new() }
     }
 
     fn send(&mut self, op: &str, id: i32, marker: &str) {
@@ -72,7 +74,7 @@ impl Source {
         let offset = self.log.iter().filter(|it| it.at.partition == partition).count() as i64;
         let at = Position { partition, offset, timestamp: 1000 + self.log.len() as i64 };
         let key = self.key.map(|name| json!({ name: id }).to_string());
-        self.log.push(Logged { at, key, value, run_id: self.restarts.to_string() });
+        self.log.push(Logged { at, key, value, run_id: self.sends_run_id.then(|| self.restarts.to_string()) });
     }
 
     fn stream(&mut self, op: &str, ids: &[i32]) {
@@ -151,8 +153,9 @@ impl Table {
                 }
                 let Position { partition, offset, timestamp } = *at;
                 let (key, value) = (key.as_ref().map(String::as_bytes), Some(value.as_bytes()));
-                let header = Header { key: b"__debezium.context.runId", value: Some(run_id.as_bytes()) };
-                let record = Record { partition, offset, timestamp, key, value, headers: std::iter::once(header) };
+                let headers =
+                    run_id.iter().map(|id| Header { key: b"__debezium.context.runId", value: Some(id.as_bytes()) });
+                let record = Record { partition, offset, timestamp, key, value, headers };
                 let (change, event) = classifier.classify(&record, &mut decoder);
                 tracker.observe(*at, change, &event);
                 match change {
@@ -199,7 +202,7 @@ impl Table {
 
     fn keys(&self) -> Vec<i64> {
         let id = |key: &Vec<u8>| serde_json::from_slice::<BTreeMap<String, i64>>(key).unwrap().into_values().sum();
-        self.rows.keys().map(id).collect()
+        self.rows.keys().map(id).collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
 
@@ -274,7 +277,7 @@ fn without_a_schema_any_new_field_may_have_a_default() {
         at: Position { partition: 0, offset, timestamp: 0 },
         key: Some(offset.to_string()),
         value: json!({ "after": after, "op": "c" }).to_string(),
-        run_id: String::new(),
+        run_id: None,
     };
     let mut table = Table::default();
     table.commit(&[event(0, json!({ "id": 1, "a": null })), event(1, json!({ "id": 2, "a": { "x": 1 } }))]);
@@ -393,6 +396,37 @@ fn a_snapshot_after_a_restart_does_not_continue_the_interrupted_one() {
         source.restarts += 1;
         source.snapshot(ids);
         assert_eq!(source.synced().problems(), [(StaleRows, NotInSnapshot)], "{field}");
+    }
+}
+
+#[test]
+fn a_repeated_key_reveals_snapshots_that_nothing_separates() {
+    let rows = Vec::from_iter(0..300);
+    // MongoDB's connector sends no last marker when it is interrupted, or when another collection follows.
+    for (partitions, sends_run_id) in [(1, false), (1, true), (3, false), (3, true)] {
+        for deleted in [0..1, 0..270, 150..151, 298..299] {
+            let case = format!("{partitions}, {sends_run_id}, {deleted:?}");
+            let mut source = Source { name: ("collection", "c"), sends_run_id, ..Source::new(partitions) };
+            source.snapshot_of(&rows, |index, _| index < 299);
+            let mut table = source.synced();
+            assert_eq!(table.problems(), [], "{case}");
+            let rest = Vec::from_iter(rows.iter().copied().filter(|id| !deleted.contains(id)));
+            source.snapshot(&rest);
+            source.sync(&mut table);
+            assert_eq!(table.problems(), [(StaleRows, SnapshotUnfinished)], "{case}");
+
+            // The start of that snapshot is unknown, so it cannot confirm one that has lost a partition's events.
+            source.snapshot_of(&rest, |_, id| id % partitions != 1);
+            source.sync(&mut table);
+            assert_eq!(table.prune(), Err(NoSnapshot::Unconfirmed), "{case}");
+
+            for _ in 0..2 {
+                source.snapshot(&rest);
+                source.sync(&mut table);
+            }
+            assert_eq!(table.prune(), Ok(rest.into_iter().map(i64::from).collect()), "{case}");
+            assert_eq!(table.problems(), [], "{case}");
+        }
     }
 }
 

@@ -32,7 +32,7 @@ impl Tracker {
 
     /// Takes the records of each partition in order.
     pub(crate) fn observe(&mut self, at: Position, change: Change<'_>, event: &Event<'_>) {
-        self.drift.snapshots.observe(at, event.table_name, event.snapshot);
+        self.drift.snapshots.observe(at, event.table_name, event.snapshot, change);
         if event.snapshot.is_some() {
             self.drift.include_in_finished(at.timestamp);
         }

@@ -1,7 +1,5 @@
 //! Snapshots of any connector, of which one suffers a fault, while an operator follows the table's advice.
 
-use std::collections::BTreeSet;
-
 use super::*;
 
 #[derive(Clone, Copy, Debug)]
@@ -41,14 +39,20 @@ struct World {
     /// The rows that the events show to exist: those of the latest snapshot, and those that were streamed since.
     /// `None` after an interrupted snapshot.
     revealed: Option<BTreeSet<i32>>,
+    /// The keys of the latest snapshot, if it was interrupted and no run ID shows that.
+    unmarked: BTreeSet<i32>,
+    /// Those keys, if the next snapshot has repeated none of them, so that both look like one.
+    ambiguous: BTreeSet<i32>,
     table: Table,
 }
 
 impl World {
     /// The source has taken its initial snapshot.
-    fn new(partitions: i32, is_mongodb: bool, rows: i32) -> Self {
-        let source = Source { name: (if is_mongodb { "collection" } else { "table" }, "t"), ..Source::new(partitions) };
-        let mut world = Self { source, rows: (0..rows).collect(), revealed: None, table: Table::default() };
+    fn new(partitions: i32, is_mongodb: bool, sends_run_id: bool, rows: i32) -> Self {
+        let name = (if is_mongodb { "collection" } else { "table" }, "t");
+        let source = Source { name, sends_run_id, ..Source::new(partitions) };
+        let (revealed, unmarked, ambiguous, table) = Default::default();
+        let mut world = Self { source, rows: (0..rows).collect(), revealed, unmarked, ambiguous, table };
         world.snapshot();
         world
     }
@@ -56,11 +60,14 @@ impl World {
     fn snapshot(&mut self) {
         self.source.snapshot(&self.ids());
         self.revealed = Some(self.rows.clone());
+        let unmarked = std::mem::take(&mut self.unmarked);
+        self.ambiguous = if unmarked.is_disjoint(&self.rows) { unmarked } else { BTreeSet::new() };
     }
 
     fn assert_right_or_flagged(&self) {
         let Some(revealed) = &self.revealed else { return };
-        let is_right = self.table.keys().into_iter().eq(revealed.iter().map(|id| i64::from(*id)));
+        let keys = BTreeSet::from_iter(self.table.keys().into_iter().map(|key| key as i32));
+        let is_right = keys.is_superset(revealed) && keys.difference(revealed).all(|id| self.ambiguous.contains(id));
         assert!(is_right || !self.table.problems().is_empty(), "silently wrong");
     }
 
@@ -72,7 +79,13 @@ impl World {
         match fault {
             Fault::Crash(counts) => {
                 let partitions = self.source.partitions;
-                self.source.snapshot_of(&self.ids(), |index, id| index < counts[(id % partitions) as usize]);
+                let arrives = |index: usize, id: i32| index < counts[(id % partitions) as usize];
+                self.source.snapshot_of(&self.ids(), arrives);
+                if !self.source.sends_run_id {
+                    // A relational database has moved on in its log if a row was deleted before the restart.
+                    self.source.lsn += i64::from(self.source.name.0 == "table");
+                    self.unmarked = (0..).zip(self.ids()).filter(|(i, id)| arrives(*i, *id)).map(|it| it.1).collect();
+                }
                 self.source.restarts += 1;
                 self.revealed = None;
             }
@@ -132,7 +145,7 @@ fn a_deleted_row_is_flagged_when_a_partition_cannot_tell_two_snapshots_apart() {
             (2, 2, &[], Some(Fault::Crash([1, 0, 0])), &[Lose(0), Snapshot]),
             (3, 6, &[Lose(1)], Some(Fault::Retry(2)), &[]),
         ] {
-            let mut world = World::new(partitions, is_mongodb, rows);
+            let mut world = World::new(partitions, is_mongodb, true, rows);
             before.iter().for_each(|step| world.apply(step));
             fault.into_iter().for_each(|fault| world.suffer(fault));
             after.iter().for_each(|step| world.apply(step));
@@ -146,10 +159,10 @@ proptest! {
 
     #[test]
     fn a_table_is_right_or_flagged_and_the_advice_repairs_it_without_losing_a_row(
-        (partitions, is_mongodb, rows) in (1..4, any::<bool>(), 2..7),
+        (partitions, is_mongodb, sends_run_id, rows) in (1..4, any::<bool>(), any::<bool>(), 2..7),
         (before, fault, after) in (steps(), faults(), steps()),
     ) {
-        let mut world = World::new(partitions, is_mongodb, rows);
+        let mut world = World::new(partitions, is_mongodb, sends_run_id, rows);
         before.iter().for_each(|step| world.apply(step));
         world.suffer(fault);
         after.iter().for_each(|step| world.apply(step));
@@ -162,6 +175,6 @@ proptest! {
             }
         }
         prop_assert_eq!(world.table.problems(), []);
-        prop_assert_eq!(world.table.keys(), Vec::from_iter(world.rows.iter().map(|id| i64::from(*id))));
+        world.assert_right_or_flagged();
     }
 }
