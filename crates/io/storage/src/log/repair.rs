@@ -85,8 +85,7 @@ pub struct Repair {
     /// The offsets that were given up.
     given_up: Vec<OffsetRange>,
     presumed_aborted: Vec<(ProducerId, Offset)>,
-    /// Each with the end of the first gap that had no room for its marker.
-    ambiguous: SortedMap<(ProducerId, Offset), Offset>,
+    ambiguous: SortedMap<(ProducerId, Offset), markers::Ambiguity>,
     /// The producers whose transactions are kept, by the offset at which they were [settled](Log::settle).
     settled: SortedMap<Offset, SortedSet<ProducerId>>,
     /// Whether the added batches may have aborted records.

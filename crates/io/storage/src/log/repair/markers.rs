@@ -67,6 +67,14 @@ enum Outcome {
     PresumedAborted,
 }
 
+/// The first gap that had no room for a transaction's marker.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ambiguity {
+    gap_end: Offset,
+    /// The marker that it would have had. The indexes of a later gap do not list an abort in this one.
+    outcome: Outcome,
+}
+
 impl Repair {
     /// Whether the batch at `offset` was added from a log that had not compacted it, so that it may be an aborted one.
     pub(super) fn is_uncompacted(&self, offset: Offset) -> bool {
@@ -89,9 +97,9 @@ impl Repair {
     /// A marker at `offset` makes up for an earlier gap that was too small, unless the producer has written in between:
     /// those records may belong to its next transaction.
     fn resolve_ambiguity(&mut self, transaction: Transaction, offset: Offset) -> Result<(), DiskError> {
-        let Some(&since) = self.ambiguous.get(&transaction) else { return Ok(()) };
+        let Some(&Ambiguity { gap_end, .. }) = self.ambiguous.get(&transaction) else { return Ok(()) };
         let mut has_written = false;
-        let is_valid = self.each_header_from(since, |header| {
+        let is_valid = self.each_header_from(gap_end, |header| {
             has_written = header.base_offset < offset && header.producer_id == transaction.0;
             header.base_offset < offset && !has_written
         })?;
@@ -145,8 +153,9 @@ impl Log {
             || discard.survivors.contains(&transaction)
             || start < discard.start && discard.reports.iter().any(|report| report.proves_commit(id));
         let is_unlisted = outcomes.is_complete && !outcomes.uncommitted.iter().any(|it| it.includes(id, start));
+        let may_be_aborted = repair.ambiguous.get(&transaction).is_some_and(|it| it.outcome != Outcome::Committed);
         match () {
-            () if is_unlisted && is_proven => Outcome::Committed,
+            () if is_unlisted && is_proven && !may_be_aborted => Outcome::Committed,
             () if is_compacted_away => Outcome::Obsolete,
             () => Outcome::PresumedAborted,
         }
@@ -185,7 +194,7 @@ impl Log {
             others[urgent..].sort_by_key(|((id, _), _)| needs[id]);
             for &(transaction @ (id, _), outcome) in &others[free.len()..] {
                 if needs[&id] != Need::None || deadlines.contains_key(&id) {
-                    repair.ambiguous.entry(transaction).or_insert(offsets.end);
+                    repair.ambiguous.entry(transaction).or_insert(Ambiguity { gap_end: offsets.end, outcome });
                 } else if outcome == Outcome::PresumedAborted {
                     repair.presumed_aborted.push(transaction);
                 }
@@ -193,7 +202,7 @@ impl Log {
         }
         for (offset, (transaction, outcome)) in free.into_iter().zip(others) {
             if deadlines.get(&transaction.0).is_some_and(|deadline| *deadline < offset) {
-                repair.ambiguous.entry(transaction).or_insert(offsets.end);
+                repair.ambiguous.entry(transaction).or_insert(Ambiguity { gap_end: offsets.end, outcome });
                 continue;
             }
             let kind = if outcome == Outcome::Committed { ControlRecordType::Commit } else { ControlRecordType::Abort };

@@ -446,6 +446,23 @@ fn a_transaction_without_room_for_its_marker_stays_ambiguous_if_its_producer_goe
 }
 
 #[test]
+fn a_later_gap_does_not_commit_a_transaction_that_an_earlier_one_may_have_aborted() {
+    // Offset 2 can end only one of the two transactions, and no index shows whether it was an abort marker.
+    let commit = Some(ControlRecordType::Commit);
+    let script = [(0, (0, None)), (1, (1, None)), (3, (2, commit)), (5, (0, commit)), (6, (1, commit))];
+    let (_, _node, mut log) = open_with_gaps(&script);
+    repair_with(&mut log, |log, repair| {
+        log.give_up(repair, Offset(2)..Offset(3), &[], log.end()).unwrap();
+        let report = crate::TransactionReport { uncommitted: Some(Vec::new()), ..Default::default() };
+        while let Some(offsets) = repair.next_lost() {
+            log.give_up(repair, offsets, std::slice::from_ref(&report), log.end()).unwrap();
+        }
+        assert_eq!(repair.presumed_aborted(), [(ProducerId(0), Offset(0)), (ProducerId(1), Offset(1))]);
+    });
+    assert_eq!(listed(&log), [(0, 0, 2), (1, 1, 4)]);
+}
+
+#[test]
 fn the_discard_of_an_unexplained_gap_does_not_trust_the_next_commit_marker() {
     // The gap may have had an abort marker, and the records of the transaction that is committed after it.
     let (_, _node, mut log) = open_with_gaps(&[(0, (0, None)), (3, (0, Some(ControlRecordType::Commit)))]);
