@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::{Admin, Cluster, ClusterOptions, admin::AdminError, cluster::ClusterError, connection::ConnectError};
 use protocol::types::BrokerId;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use tools_common::Error;
 
 use super::{Blocker, ClusterSnapshot, Criteria, Impact, Kind, Verdict, can_stop, describe_with};
@@ -75,24 +75,25 @@ pub async fn check_stop(
     mut on_blocked: impl FnMut(&[Blocker]),
 ) -> Result<Result<Impact, Vec<Blocker>>, Error> {
     let (started, timeout) = (Instant::now(), admin.cluster().options().retry_for);
-    let mut last_response = started;
+    let mut retry_until = started + timeout;
     loop {
         let attempt = Instant::now();
         let result = ClusterSnapshot::for_stop(admin, node, wait).await.map(|snapshot| match snapshot {
             Some(snapshot) => can_stop(&snapshot, node),
             None => Err(vec![Blocker::NoActiveController]),
         });
+        // In a large cluster, these requests are expensive for the brokers.
+        let next_attempt = Instant::now() + PAUSE.max(attempt.elapsed() * 4);
         match result {
             Ok(Ok(impact)) if impact.oldest_check.is_some_and(|age| age > attempt - started) => {}
             Ok(Err(blockers)) if wait => {
-                last_response = Instant::now();
+                retry_until = next_attempt + timeout;
                 on_blocked(&blockers);
             }
             // A broker may be restarting.
-            Err(error) if wait && !error.is_denied() && last_response.elapsed() <= timeout => {}
+            Err(error) if wait && !error.is_denied() && Instant::now() <= retry_until => {}
             result => return result,
         }
-        // In a large cluster, these requests are expensive for the brokers.
-        sleep(PAUSE.max(attempt.elapsed() * 4)).await;
+        sleep_until(next_attempt).await;
     }
 }
