@@ -35,8 +35,8 @@ struct Run {
     has_last: bool,
     /// Why the records directly before it are unknown, if they are.
     gap: Option<Gap>,
-    /// Whether another kind of event has followed.
-    is_closed: bool,
+    /// The timestamp of the first event of another kind that has followed.
+    closed_at: Option<i64>,
     /// Empty unless the next snapshot could pass for the rest of this one.
     #[serde(default, skip_serializing_if = "KeySample::is_empty")]
     keys: KeySample,
@@ -62,7 +62,10 @@ impl Run {
 
     /// When its partition's latest snapshots ended, oldest first.
     fn ends(&self, connector_run: Option<u32>) -> impl Iterator<Item = i64> {
-        self.previous_end.into_iter().chain(self.is_over(connector_run).then_some(self.ended_at))
+        // MongoDB's connector may mark no end, but it streams only after a snapshot, in every partition.
+        let streamed = self.closed_at.filter(|_| self.first_marker == Marker::Unmarked);
+        let end = self.is_over(connector_run).then_some(self.ended_at).or(streamed.map(|at| at.saturating_sub(1)));
+        self.previous_end.into_iter().chain(end)
     }
 
     fn extend(&mut self, at: Position, event: SnapshotEvent<'_>, change: Change<'_>) {
@@ -82,8 +85,9 @@ impl Run {
         }
     }
 
-    fn close(&mut self) {
-        (self.is_closed, self.keys) = (true, KeySample::default());
+    fn close(&mut self, timestamp: i64) {
+        self.closed_at.get_or_insert(timestamp);
+        self.keys = KeySample::default();
     }
 
     /// Without the first marker, an event can only start a snapshot if it is known not to continue one.
@@ -119,13 +123,13 @@ impl Snapshots {
         let (is_next_table, gap) = (self.note_table(table), self.gaps.remove(&at.partition));
         let run = self.runs.get_mut(&at.partition);
         let Some(event @ SnapshotEvent { marker, position, connector_run }) = event else {
-            return run.into_iter().for_each(Run::close);
+            return run.into_iter().for_each(|run| run.close(at.timestamp));
         };
         // A retried batch repeats earlier timestamps, and its originals are not a previous snapshot.
         let previous_end = run.iter().flat_map(|run| run.ends(connector_run)).filter(|end| *end < at.timestamp).last();
         let is_over = run.as_ref().is_some_and(|run| run.is_over(connector_run));
         let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
-        if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
+        if let Some(run) = run.filter(|run| run.closed_at.is_none() && !starts_snapshot) {
             return run.extend(at, event, change);
         }
         let mut run = Run {
@@ -139,7 +143,7 @@ impl Snapshots {
             first_marker: marker,
             has_last: false,
             gap,
-            is_closed: false,
+            closed_at: None,
             keys: KeySample::default(),
             repeated: None,
         };
@@ -241,7 +245,7 @@ impl Snapshot<'_> {
     /// If a key repeats, these are several snapshots, and nothing shows where the latest one starts. All of their rows
     /// are then in doubt until the next one.
     fn unless_keys_repeat(self) -> Self {
-        let start = if self.has_first_marker { self.started_at } else { self.earliest_time() };
+        let start = self.earliest_time();
         if self.runs.values().all(|run| run.repeated < Some(start)) {
             return self;
         }

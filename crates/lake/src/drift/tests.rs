@@ -67,7 +67,8 @@ impl Source {
     fn send(&mut self, op: &str, id: i32, marker: &str) {
         let row = json!({ "field": "after", "type": "struct", "optional": true, "fields": self.columns });
         let schema = json!({ "type": "struct", "fields": [row, column("op", "string")] });
-        let source = json!({ "snapshot": marker, self.name.0: self.name.1, "lsn": self.lsn });
+        let lsn = (self.name.0 == "table").then_some(self.lsn);
+        let source = json!({ "snapshot": marker, self.name.0: self.name.1, "lsn": lsn });
         let after = (op != "d" && op != "t").then(|| json!({ "id": id }));
         let value = json!({ "schema": schema, "payload": { "after": after, "source": source, "op": op } }).to_string();
         let partition = id % self.partitions;
@@ -427,6 +428,18 @@ fn a_repeated_key_reveals_snapshots_that_nothing_separates() {
             assert_eq!(table.prune(), Ok(rest.into_iter().map(i64::from).collect()), "{case}");
             assert_eq!(table.problems(), [], "{case}");
         }
+    }
+}
+
+#[test]
+fn a_streamed_event_ends_an_unmarked_snapshot_in_every_partition() {
+    for (first, second, is_right) in [(&[0, 1, 2, 3, 4][..], &[0, 1, 2, 3, 4][..], true), (&[0, 1, 2], &[0, 2], false)]
+    {
+        let mut source = Source { name: ("collection", "c"), ..Source::new(2) };
+        first.iter().for_each(|id| source.send("r", *id, "true"));
+        source.stream("u", &[0]);
+        source.snapshot(second);
+        assert_eq!(source.synced().problems().is_empty(), is_right);
     }
 }
 

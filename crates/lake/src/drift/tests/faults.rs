@@ -83,7 +83,7 @@ impl World {
                 self.source.snapshot_of(&self.ids(), arrives);
                 if !self.source.sends_run_id {
                     // A relational database has moved on in its log if a row was deleted before the restart.
-                    self.source.lsn += i64::from(self.source.name.0 == "table");
+                    self.source.lsn += 1;
                     self.unmarked = (0..).zip(self.ids()).filter(|(i, id)| arrives(*i, *id)).map(|it| it.1).collect();
                 }
                 self.source.restarts += 1;

@@ -92,7 +92,7 @@ impl Audit {
 fn advice(problem: Problem) -> &'static str {
     match (problem.fix, problem.cause) {
         (Fix::SetKeyColumns, _) => "For a table without a primary key, set the connector's message.key.columns.",
-        (Fix::AwaitSnapshot, _) => "Wait until it has finished, or take a new one if it was interrupted.",
+        (Fix::AwaitSnapshot, _) => "Wait until it has finished. If this warning remains, take a new one.",
         (_, Cause::NotInSnapshot) => {
             "To leave them out, sync the topic with --mode debezium, run `milena table prune`, and query with \
              --warehouse."
