@@ -35,8 +35,11 @@ struct Run {
     has_last: bool,
     /// Why the records directly before it are unknown, if they are.
     gap: Option<Gap>,
-    /// The timestamp of the first event of another kind that has followed.
-    closed_at: Option<i64>,
+    /// Whether another kind of record has followed.
+    is_closed: bool,
+    /// The timestamp of the first streamed event that has followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    streamed_at: Option<i64>,
     /// Empty unless the next snapshot could pass for the rest of this one.
     #[serde(default, skip_serializing_if = "KeySample::is_empty")]
     keys: KeySample,
@@ -60,10 +63,11 @@ impl Run {
         self.has_last || self.connector_run != connector_run
     }
 
-    /// When its partition's latest snapshots ended, oldest first.
-    fn ends(&self, connector_run: Option<u32>) -> impl Iterator<Item = i64> {
-        // MongoDB's connector may mark no end, but it streams only after a snapshot, in every partition.
-        let streamed = self.closed_at.filter(|_| self.first_marker == Marker::Unmarked);
+    /// When its partition's latest snapshots ended, given the timestamp of the topic's `latest` snapshot event.
+    fn ends(&self, connector_run: Option<u32>, latest: i64) -> impl Iterator<Item = i64> {
+        // MongoDB's connector may mark no end, but it streams only between snapshots. The snapshot events that share
+        // a streamed event's millisecond can be on either side, so they count as the later snapshot's.
+        let streamed = self.streamed_at.filter(|at| self.first_marker == Marker::Unmarked && *at < latest);
         let end = self.is_over(connector_run).then_some(self.ended_at).or(streamed.map(|at| at.saturating_sub(1)));
         self.previous_end.into_iter().chain(end)
     }
@@ -85,9 +89,9 @@ impl Run {
         }
     }
 
-    fn close(&mut self, timestamp: i64) {
-        self.closed_at.get_or_insert(timestamp);
-        self.keys = KeySample::default();
+    fn close(&mut self, streamed_at: Option<i64>) {
+        (self.is_closed, self.keys) = (true, KeySample::default());
+        self.streamed_at = self.streamed_at.or(streamed_at);
     }
 
     /// Without the first marker, an event can only start a snapshot if it is known not to continue one.
@@ -123,13 +127,15 @@ impl Snapshots {
         let (is_next_table, gap) = (self.note_table(table), self.gaps.remove(&at.partition));
         let run = self.runs.get_mut(&at.partition);
         let Some(event @ SnapshotEvent { marker, position, connector_run }) = event else {
-            return run.into_iter().for_each(|run| run.close(at.timestamp));
+            // An undecodable record names no table, and may be a snapshot event.
+            return run.into_iter().for_each(|run| run.close((!table.is_empty()).then_some(at.timestamp)));
         };
         // A retried batch repeats earlier timestamps, and its originals are not a previous snapshot.
-        let previous_end = run.iter().flat_map(|run| run.ends(connector_run)).filter(|end| *end < at.timestamp).last();
+        let ends = run.iter().flat_map(|run| run.ends(connector_run, at.timestamp));
+        let previous_end = ends.filter(|end| *end < at.timestamp).max();
         let is_over = run.as_ref().is_some_and(|run| run.is_over(connector_run));
         let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
-        if let Some(run) = run.filter(|run| run.closed_at.is_none() && !starts_snapshot) {
+        if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
             return run.extend(at, event, change);
         }
         let mut run = Run {
@@ -143,7 +149,8 @@ impl Snapshots {
             first_marker: marker,
             has_last: false,
             gap,
-            closed_at: None,
+            is_closed: false,
+            streamed_at: None,
             keys: KeySample::default(),
             repeated: None,
         };
@@ -193,9 +200,11 @@ impl Snapshots {
     pub(super) fn latest(&self) -> Option<Snapshot<'_>> {
         let all = || self.runs.iter().map(|(partition, run)| (*partition, run));
         let (partition, newest) = all().max_by_key(|(_, run)| run.started_at)?;
+        let latest = self.runs.values().map(|run| run.ended_at).max()?;
         let others = || all().filter(move |(other, _)| *other != partition).map(|(_, run)| run);
         // The last marker alone is the snapshot of a single row, unless it may end what another partition has begun.
-        let earlier_end = others().flat_map(|run| run.ends(newest.connector_run)).chain(newest.previous_end).max();
+        let earlier_end =
+            others().flat_map(|run| run.ends(newest.connector_run, latest)).chain(newest.previous_end).max();
         let is_alone = earlier_end <= Some(newest.started_at) && others().all(|run| Some(run.ended_at) <= earlier_end);
         if newest.first_marker == Marker::Last && is_alone {
             let (runs, has_both_ends) = ([(partition, newest)].into(), newest.may_start_snapshot() && newest.has_last);
@@ -207,10 +216,10 @@ impl Snapshots {
         let start = first.or_else(|| self.runs.values().min_by_key(|run| run.started_at))?;
         // The run may have begun in an earlier snapshot, which ended in another partition. If the connector marks first
         // events, only another marker shows that, because `LogAppendTime` can put an event after its last marker.
-        let ends = || self.runs.values().flat_map(|run| run.ends(newest.connector_run));
+        let ends = || self.runs.values().flat_map(|run| run.ends(newest.connector_run, latest));
         let limit = match start.first_marker {
             Marker::First => ends().fold(start.started_at, i64::max),
-            _ => self.runs.values().map(|run| run.ended_at).max()?,
+            _ => latest,
         };
         let previous_end = ends().filter(|end| *end < limit).max();
         let has_first_marker = start.first_marker == Marker::First && previous_end < Some(start.started_at);

@@ -444,6 +444,21 @@ fn a_streamed_event_ends_an_unmarked_snapshot_in_every_partition() {
 }
 
 #[test]
+fn the_records_around_the_end_of_an_unmarked_snapshot_do_not_divide_it() {
+    for (partitions, rows, delay) in [(2, 4, 0), (2, 4, 1), (3, 3, 0), (3, 3, 1)] {
+        let mut source = Source { name: ("collection", "c"), ..Source::new(partitions) };
+        source.snapshot(&Vec::from_iter(0..rows));
+        source.stream("u", &[0]);
+        source.log.last_mut().unwrap().at.timestamp -= 1 - delay;
+        assert_eq!(source.synced().problems(), [], "{partitions}, {delay}");
+    }
+    let mut source = Source { name: ("collection", "c"), ..Source::new(2) };
+    source.snapshot(&[0, 1, 3, 4, 5]);
+    source.log[3].value = "undecodable".to_owned();
+    assert!(!source.synced().problems().contains(&(StaleRows, NotInSnapshot)));
+}
+
+#[test]
 fn only_a_whole_snapshot_of_one_table_allows_pruning() {
     let mut source = Source::new(1);
     source.stream("c", &[1, 2, 3]);
