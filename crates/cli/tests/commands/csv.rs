@@ -65,6 +65,45 @@ fn an_empty_cell_is_null_or_absent_as_a_json_schema_allows() {
 }
 
 #[test]
+fn an_empty_cell_is_no_uuid_or_date() {
+    let node = Node::start();
+    let uuid = json!(["null", { "type": "string", "logicalType": "uuid" }]);
+    let fields = json!([{ "name": "name", "type": "string" }, { "name": "id", "type": uuid }]);
+    add_schema(&node, "avro", "avro", &json!({ "type": "record", "name": "User", "fields": fields }).to_string());
+    assert_eq!(import(&node, "avro", "name,id\na,\n"), "{\"name\":\"a\",\"id\":null}\n");
+
+    let schema = json!({ "type": "object", "properties": {
+        "id": { "type": "string", "format": "uuid" },
+        "day": { "anyOf": [{ "type": "string", "format": "date" }, { "type": "null" }] },
+        "link": { "type": "string", "format": "uri-reference" },
+    }});
+    add_schema(&node, "json", "json", &schema.to_string());
+    let read = import(&node, "json", "name,id,day,link\na,,,\n").parse::<Value>().unwrap();
+    assert_eq!(read, json!({ "name": "a", "day": null, "link": "" }));
+}
+
+#[test]
+fn a_formatted_number_is_never_silently_read_as_another() {
+    let node = Node::start();
+    let fields = json!([{ "name": "count", "type": "long" }, { "name": "weight", "type": "double" }]);
+    add_schema(&node, "items", "avro", &json!({ "type": "record", "name": "Item", "fields": fields }).to_string());
+    for (row, expected_code, is_warned) in [
+        ("25.000;1", 1, true),
+        ("-1.000,1", 1, true),
+        ("4.11111E+15,1", 1, true),
+        ("1;1.250", 0, true),
+        ("1,1.250", 0, false),
+        ("25.0;0.125", 0, false),
+        ("1;1.5E+20", 0, false),
+    ] {
+        let rows = format!("count{}weight\n{row}", if row.contains(';') { ';' } else { ',' });
+        let (code, _, stderr) = outcome(&node, "produce items --input csv --schema latest", &rows);
+        assert_eq!((code, stderr.contains("without formatting")), (expected_code, is_warned), "{row}: {stderr}");
+        assert!(!stderr.contains("--avro-json"), "{stderr}");
+    }
+}
+
+#[test]
 fn forms_that_are_probably_misread_cause_one_warning() {
     let node = Node::start();
     let warnings = |options: &str, rows: &str| {

@@ -18,6 +18,9 @@ const HEADER_BYTES_MAX: usize = 1 << 20;
 const ROW_BYTES_MAX: usize = 100 << 20;
 const COLUMNS_MAX: usize = 1 << 14;
 
+/// Windows' `copy` command appends it when it joins files.
+const DOS_END_OF_FILE: u8 = 0x1a;
+
 /// The delimiters that are detected in the header.
 const DELIMITERS: &[u8] = b",;\t";
 
@@ -85,6 +88,7 @@ pub struct CsvRows<R> {
     /// Whether neither the user nor the input has indicated the delimiter.
     is_delimiter_assumed: bool,
     has_space_before_quote: bool,
+    has_formatted_number: bool,
     warnings: Vec<String>,
 }
 
@@ -131,6 +135,7 @@ impl<R: BufRead> CsvRows<R> {
             is_after_cr,
             is_delimiter_assumed,
             has_space_before_quote: false,
+            has_formatted_number: false,
             warnings: Vec::new(),
         })
     }
@@ -172,7 +177,21 @@ impl<R: BufRead> CsvRows<R> {
         let value = match cell(&self.options.value_column) {
             Some(value) => (!(self.options.tombstones && value.is_empty())).then(|| value.clone()),
             None if let Some(typed) = &mut self.typed => {
-                Some(typed.object(&named().map(|(name, cell)| (name.as_str(), cell.as_str())).collect::<Vec<_>>()))
+                let row = named().map(|(name, cell)| (name.as_str(), cell.as_str())).collect::<Vec<_>>();
+                let object = typed.object(&row);
+                // Spreadsheets use semicolons where the comma is the decimal separator.
+                let may_misread = |(name, cell): &&(&str, &str)| typed.may_misread(name, cell, self.delimiter == b';');
+                if !self.has_formatted_number
+                    && let Some((_, cell)) = row.iter().find(may_misread)
+                {
+                    self.has_formatted_number = true;
+                    self.warnings.push(format!(
+                        "row {}: {} may have a thousands separator, or be rounded; save numbers without formatting",
+                        self.number,
+                        cell.trim_ascii()
+                    ));
+                }
+                Some(object)
             }
             None => {
                 let object = named().map(|(name, cell)| (name.clone(), Value::from(cell.as_str())));
@@ -236,7 +255,7 @@ impl<R: BufRead> CsvRows<R> {
                         ));
                     }
                     quoting = quoting.after(*byte, &[self.delimiter]);
-                    is_blank &= byte.is_ascii_whitespace() || *byte == self.delimiter;
+                    is_blank &= byte.is_ascii_whitespace() || [self.delimiter, DOS_END_OF_FILE].contains(byte);
                     if quoting == Quoting::TextAfterQuote {
                         let column = cells.len() + 1;
                         return Err(self.error(&format!(
@@ -343,7 +362,7 @@ mod tests {
 
     #[test]
     fn a_row_of_unquoted_whitespace_is_blank() {
-        let read = values(b" \t\na;b\n   \r\n ; \n\" \";\n 1;\n  ", CsvOptions::default());
+        let read = values(b" \t\na;b\n   \r\n ; \n\" \";\n 1;\n  \n\x1a", CsvOptions::default());
         assert_eq!(read.unwrap(), [r#"{"a":" ","b":""}"#, r#"{"a":" 1","b":""}"#]);
     }
 

@@ -139,7 +139,8 @@ impl<'a> Encoder<'a, '_> {
                 if ty.logical.is_some_and(Logical::is_decimal) { " of a decimal within its precision" } else { "" };
             return expected(&format!("{count}{of} as a string in ISO-8859-1"), node);
         }
-        Unfit { may_be_avro_json: node.text().is_some(), ..expected(&expectation(ty), node) }
+        let may_be_avro_json = node.text().is_some() && self.dialect != Dialect::Csv;
+        Unfit { may_be_avro_json, ..expected(&expectation(ty), node) }
     }
 
     fn block<T>(
@@ -294,6 +295,12 @@ impl<'a> Encoder<'a, '_> {
             }
             (Kind::Float, _) => self.out.extend((not_finite()? as f32).to_le_bytes()),
             (Kind::Double, _) => self.out.extend(not_finite()?.to_le_bytes()),
+            // An empty cell is no UUID, and deserializers fail on it.
+            (Kind::String, Json::Text(text))
+                if is_cell && text.is_empty() && matches!(ty.logical, Some(Logical::Uuid)) =>
+            {
+                return None;
+            }
             (Kind::String, Json::Text(text)) => write_bytes(text.as_bytes(), self.out),
             (Kind::Enum(of), Json::Text(text)) => write_long(of.symbols.get_index_of(text)? as i64, self.out),
             (Kind::Bytes, _) => write_bytes(&bytes_of(ty, node, self.dialect, place)?, self.out),

@@ -11,6 +11,10 @@ use schema::{
 };
 use tools_common::schemas::Encoder;
 
+/// The formats of JSON Schema that no empty string has. The encoder does not validate formats, but consumers do.
+const NONEMPTY_FORMATS: [&str; 10] =
+    ["date", "date-time", "duration", "email", "hostname", "ipv4", "ipv6", "time", "uri", "uuid"];
+
 #[derive(Debug)]
 pub(super) struct TypedRows {
     encoder: Encoder,
@@ -32,7 +36,8 @@ struct Field {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// Numbers, booleans and times. The encoder decides which numbers are times: see [`schema::Dialect::Csv`].
+    Integer,
+    /// Other numbers, booleans and times. The encoder decides which numbers are times: see [`schema::Dialect::Csv`].
     Literal,
     Text,
     /// The shape has no single type for the column. The encoder decides between `Text` and `Literal` for each cell
@@ -52,8 +57,7 @@ impl TypedRows {
     /// Returns `None` unless the encoder reads plain JSON.
     pub(super) fn new(encoder: Encoder) -> Option<Self> {
         let (fields, other_kind) = columns_of(encoder.shape()?);
-        let fields =
-            fields.into_iter().map(|field| (field.name, Field::new(Kind::of(&field.shape), field.is_optional)));
+        let fields = fields.into_iter().map(|field| (field.name, Field::of(&field.shape, field.is_optional)));
         Some(Self { encoder, fields: fields.collect(), other_kind })
     }
 
@@ -79,6 +83,15 @@ impl TypedRows {
             // The import reports any other mismatch, with the line number.
             let Some((name, cell)) = open.into_iter().find(|(name, _)| *name == unfit.path) else { return object };
             self.field(name).rejected(cell);
+        }
+    }
+
+    /// Whether a spreadsheet may have formatted this cell so that it reads as another number.
+    pub(super) fn may_misread(&self, name: &str, cell: &str, has_decimal_comma: bool) -> bool {
+        match self.fields.get(name).map(|field| field.kind) {
+            Some(Kind::Integer) => may_be_formatted(cell.trim_ascii()),
+            Some(Kind::Literal) => has_decimal_comma && may_be_grouped(cell.trim_ascii()),
+            _ => false,
         }
     }
 
@@ -121,7 +134,30 @@ fn columns_of(shape: Shape) -> (Vec<schema::Field>, Kind) {
     }
 }
 
+/// Whether the point may separate thousands, as in `25.000`.
+fn may_be_grouped(cell: &str) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    cell.trim_start_matches('-').split_once('.').is_some_and(|(first, rest)| {
+        matches!((first.len(), rest.len()), (1..=3, 3))
+            && !first.starts_with('0')
+            && is_digits(first)
+            && is_digits(rest)
+    })
+}
+
+/// Excel also rounds long integers, as in `4.11111E+15`.
+fn may_be_formatted(integer: &str) -> bool {
+    may_be_grouped(integer) || integer.contains("E+") && integer.parse::<f64>().is_ok()
+}
+
 impl Field {
+    fn of(shape: &Shape, is_optional: bool) -> Self {
+        let is_nonempty = |name: &String| NONEMPTY_FORMATS.contains(&name.as_str());
+        let has_format = matches!(shape, Shape::Annotated(_, annotation) if annotation.names.iter().any(is_nonempty));
+        let empty = if is_optional && has_format { Empty::Null } else { Empty::Text };
+        Self { empty, ..Self::new(Kind::of(shape), is_optional) }
+    }
+
     fn new(kind: Kind, is_optional: bool) -> Self {
         Self { declared: kind, kind, empty: Empty::Text, is_settled: !is_optional }
     }
@@ -154,8 +190,8 @@ impl Kind {
     fn of(shape: &Shape) -> Self {
         match shape {
             Shape::Annotated(inner, _) => Self::of(inner),
-            Shape::Bool | Shape::Int | Shape::Long | Shape::UnsignedLong => Self::Literal,
-            Shape::Float | Shape::Double | Shape::Decimal { .. } => Self::Literal,
+            Shape::Int | Shape::Long | Shape::UnsignedLong => Self::Integer,
+            Shape::Bool | Shape::Float | Shape::Double | Shape::Decimal { .. } => Self::Literal,
             Shape::Date | Shape::Time | Shape::Timestamp { .. } => Self::Literal,
             Shape::Any => Self::Undecided,
             _ => Self::Text,
@@ -165,7 +201,7 @@ impl Kind {
     /// Spaces around a cell matter only in text.
     fn trim(self, cell: &str) -> &str {
         match self {
-            Self::Literal => cell.trim_ascii(),
+            Self::Integer | Self::Literal => cell.trim_ascii(),
             Self::Text | Self::Undecided => cell,
         }
     }
@@ -178,6 +214,7 @@ impl Kind {
                 && matches!(Node::parse(cell), Ok(Node { value: Json::Number(_), .. }))
         };
         match self {
+            Self::Integer => (is_number() && !may_be_formatted(cell)).then_some(cell),
             Self::Literal if is_number() => Some(cell),
             Self::Literal => ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word)),
             Self::Text | Self::Undecided => None,
