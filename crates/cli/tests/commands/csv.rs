@@ -85,8 +85,11 @@ fn an_empty_cell_is_no_uuid_or_date() {
 #[test]
 fn a_formatted_number_is_never_silently_read_as_another() {
     let node = Node::start();
-    let fields = json!([{ "name": "count", "type": "long" }, { "name": "weight", "type": "double" }]);
-    add_schema(&node, "items", "avro", &json!({ "type": "record", "name": "Item", "fields": fields }).to_string());
+    let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 20 });
+    for (topic, count) in [("longs", json!("long")), ("decimals", decimal)] {
+        let fields = json!([{ "name": "count", "type": count }, { "name": "weight", "type": "double" }]);
+        add_schema(&node, topic, "avro", &json!({ "type": "record", "name": "Item", "fields": fields }).to_string());
+    }
     for (row, expected_code, is_warned) in [
         ("25.000;1", 1, true),
         ("-1.000,1", 1, true),
@@ -97,9 +100,11 @@ fn a_formatted_number_is_never_silently_read_as_another() {
         ("1;1.5E+20", 0, false),
     ] {
         let rows = format!("count{}weight\n{row}", if row.contains(';') { ';' } else { ',' });
-        let (code, _, stderr) = outcome(&node, "produce items --input csv --schema latest", &rows);
-        assert_eq!((code, stderr.contains("without formatting")), (expected_code, is_warned), "{row}: {stderr}");
-        assert!(!stderr.contains("--avro-json"), "{stderr}");
+        for topic in ["longs", "decimals"] {
+            let (code, _, stderr) = outcome(&node, &format!("produce {topic} --input csv --schema latest"), &rows);
+            assert_eq!((code, stderr.contains("without formatting")), (expected_code, is_warned), "{row}: {stderr}");
+            assert!(!stderr.contains("--avro-json"), "{stderr}");
+        }
     }
 }
 

@@ -370,6 +370,7 @@ fn expected(what: &str, node: &Node) -> Unfit {
 
 fn expectation(ty: Ty<'_>) -> String {
     let words = match ty.kind() {
+        Kind::String if matches!(ty.logical, Some(Logical::Uuid)) => "a UUID",
         Kind::String => "a string",
         _ if ty.logical.is_some() => return ty.logical.map(Logical::expectation).unwrap_or_default(),
         Kind::Null => "null",

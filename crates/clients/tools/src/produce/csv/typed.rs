@@ -190,7 +190,7 @@ impl Kind {
     fn of(shape: &Shape) -> Self {
         match shape {
             Shape::Annotated(inner, _) => Self::of(inner),
-            Shape::Int | Shape::Long | Shape::UnsignedLong => Self::Integer,
+            Shape::Int | Shape::Long | Shape::UnsignedLong | Shape::Decimal { scale: 0, .. } => Self::Integer,
             Shape::Bool | Shape::Float | Shape::Double | Shape::Decimal { .. } => Self::Literal,
             Shape::Date | Shape::Time | Shape::Timestamp { .. } => Self::Literal,
             Shape::Any => Self::Undecided,
