@@ -138,6 +138,11 @@ impl Snapshots {
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
             return run.extend(at, event, change);
         }
+        // The runs of other partitions may continue across the start that this key reveals.
+        let repeated = match (self.runs.get_mut(&at.partition), change) {
+            (Some(previous), Change::Upsert(key)) => previous.keys.observe(key, at.timestamp),
+            _ => None,
+        };
         let mut run = Run {
             start: at.offset,
             source_position: position.to_owned(),
@@ -152,7 +157,7 @@ impl Snapshots {
             is_closed: false,
             streamed_at: None,
             keys: KeySample::default(),
-            repeated: None,
+            repeated,
         };
         run.extend(at, event, change);
         self.runs.insert(at.partition, run);

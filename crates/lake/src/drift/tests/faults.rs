@@ -82,8 +82,6 @@ impl World {
                 let arrives = |index: usize, id: i32| index < counts[(id % partitions) as usize];
                 self.source.snapshot_of(&self.ids(), arrives);
                 if !self.source.sends_run_id {
-                    // A relational database has moved on in its log if a row was deleted before the restart.
-                    self.source.lsn += 1;
                     self.unmarked = (0..).zip(self.ids()).filter(|(i, id)| arrives(*i, *id)).map(|it| it.1).collect();
                 }
                 self.source.restarts += 1;
