@@ -67,7 +67,7 @@ enum Outcome {
     PresumedAborted,
 }
 
-/// The first gap that had no room for a transaction's marker.
+/// The first gap that had no free offset for a transaction's marker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ambiguity {
     gap_end: Offset,
