@@ -197,29 +197,17 @@ def consumed(adapter, name):
 
 
 def rebalanced(adapter):
-    """Members join and leave. A client that sometimes gets stuck while it joins may try again, in another group."""
-    tries = getattr(adapter, "tries_to_join", 1)
-    for last in range(tries):
-        try:
-            return rebalanced_once(adapter, "group" if last == 0 else f"group-{last}", WAIT_TIMEOUT / tries)
-        except AssertionError as error:
-            if last == tries - 1 or "partitions each" not in str(error):
-                raise
-            print(f"{error}; once more", file=sys.stderr)
-
-
-def rebalanced_once(adapter, name, timeout):
-    topic, group = PREFIX + name, PREFIX + name
+    """Members join and leave."""
+    topic = group = PREFIX + "group"
     adapter.create_topic(topic, 6, {})
     until("topic", lambda: adapter.partition_count(topic) == 6)
     members = []
-    # One after the other: kafka-python sometimes gets stuck if three join at the same time, even with Apache Kafka.
     for share in [6, 3, 2]:
         members.append(Member(adapter, group, topic))
-        until(f"{share} partitions each", lambda: all([member.holds(share) for member in members]), timeout)
+        until(f"{share} partitions each", lambda: all([member.holds(share) for member in members]))
     leaver = members.pop()
     leaver.leave()
-    until("3 partitions each", lambda: all([member.holds(3) for member in members]), timeout)
+    until("3 partitions each", lambda: all([member.holds(3) for member in members]))
     sent = records(lambda i: i % 6, 60)
     adapter.produce(topic, sent, "none", False)
     until("60 records", lambda: sum(len(member.seen) for member in members) >= 60)

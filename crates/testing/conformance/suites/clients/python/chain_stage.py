@@ -91,6 +91,8 @@ class KafkaPython:
         self.producer.init_transactions()
         self.consumer = KafkaConsumer(source, **common, group_id=source, enable_auto_commit=False, session_timeout_ms=10000,
                                       isolation_level="read_committed", auto_offset_reset="earliest")
+        # The first join needs the topic's metadata; see `Reader.subscribe` in kafka_python.py.
+        self.consumer.partitions_for_topic(source)
 
     def poll(self):
         found = self.consumer.poll(timeout_ms=200)

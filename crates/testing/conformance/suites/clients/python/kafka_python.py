@@ -41,6 +41,9 @@ class Reader:
 
     def subscribe(self, topic):
         self.consumer.subscribe([topic])
+        # A group leader that joins without the topic's metadata rejoins once it has it. If a poll times out during
+        # that rejoin, kafka-python 3.0.13 never resumes it, and the consumer stays without partitions.
+        call(self.consumer.partitions_for_topic, topic)
 
     def assign(self, topic, partition):
         self.consumer.assign([TopicPartition(topic, partition)])
@@ -73,9 +76,6 @@ class Reader:
 
 
 class Adapter:
-    # Of a hundred consumers that join a group, some never get their partitions, with Apache Kafka as well.
-    tries_to_join = 3
-
     def __init__(self):
         self.admin = KafkaAdminClient(**SERVERS)
 
