@@ -43,9 +43,10 @@ struct Run {
     /// Empty unless the next snapshot could pass for the rest of this one.
     #[serde(default, skip_serializing_if = "KeySample::is_empty")]
     keys: KeySample,
-    /// The timestamp of the latest event whose key came again, and so belongs to an earlier snapshot.
+    /// The timestamp of the latest event that must belong to an earlier snapshot whose end may be unknown: its key came
+    /// again, or a first marker followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    repeated: Option<i64>,
+    superseded: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +83,7 @@ impl Run {
         if let Change::Upsert(key) = change
             && (may_end_unnoticed || !self.keys.is_empty())
         {
-            self.repeated = self.repeated.max(self.keys.observe(key, at.timestamp));
+            self.superseded = self.superseded.max(self.keys.observe(key, at.timestamp));
         }
         if self.has_last {
             self.keys = KeySample::default();
@@ -138,11 +139,9 @@ impl Snapshots {
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
             return run.extend(at, event, change);
         }
-        // The runs of other partitions may continue across the start that this key reveals.
-        let repeated = match (self.runs.get_mut(&at.partition), change) {
-            (Some(previous), Change::Upsert(key)) => previous.keys.observe(key, at.timestamp),
-            _ => None,
-        };
+        // If nothing has ended the previous run, those of other partitions may continue across this start.
+        let open = self.runs.get(&at.partition).filter(|run| !run.keys.is_empty());
+        let superseded = open.map(|run| run.ended_at).filter(|end| *end < at.timestamp);
         let mut run = Run {
             start: at.offset,
             source_position: position.to_owned(),
@@ -157,7 +156,7 @@ impl Snapshots {
             is_closed: false,
             streamed_at: None,
             keys: KeySample::default(),
-            repeated,
+            superseded,
         };
         run.extend(at, event, change);
         self.runs.insert(at.partition, run);
@@ -238,7 +237,7 @@ impl Snapshots {
         let has_start = first.is_some() || start.first_marker == Marker::Unmarked && started_at > start.started_at;
         let has_both_ends = has_start && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
-        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker }.unless_keys_repeat())
+        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker }.unless_merged())
     }
 }
 
@@ -256,11 +255,12 @@ pub(super) struct Snapshot<'a> {
 }
 
 impl Snapshot<'_> {
-    /// If a key repeats, these are several snapshots, and nothing shows where the latest one starts. All of their rows
-    /// are then in doubt until the next one.
-    fn unless_keys_repeat(self) -> Self {
+    /// If the runs span several snapshots that no known end separates, nothing shows where the latest one starts in
+    /// each partition. All of their rows are then in doubt until the next one.
+    fn unless_merged(self) -> Self {
         let start = self.earliest_time();
-        if self.runs.values().all(|run| run.repeated < Some(start)) {
+        let starts_within = |run: &Run| run.superseded >= Some(start) || run.started_at > start;
+        if !self.runs.values().any(|run| run.superseded > self.previous_end && starts_within(run)) {
             return self;
         }
         Self { previous_end: Some(self.latest_time()), has_both_ends: false, ..self }

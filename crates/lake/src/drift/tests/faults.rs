@@ -152,6 +152,24 @@ fn a_deleted_row_is_flagged_when_a_partition_cannot_tell_two_snapshots_apart() {
     }
 }
 
+#[test]
+fn a_deleted_row_is_flagged_when_only_a_first_marker_shows_a_restart() {
+    for (partitions, arrived) in [(2, [1, 2, 0]), (2, [3, 2, 0]), (3, [1, 2, 0]), (3, [1, 2, 3])] {
+        let mut world = World::new(partitions, false, false, 6);
+        world.suffer(Fault::Crash(arrived));
+        [Step::Lose(1), Step::Snapshot].iter().for_each(|step| world.apply(step));
+        assert_ne!(world.source.synced().problems(), [], "{partitions}, {arrived:?}");
+    }
+}
+
+#[test]
+fn a_restart_raises_no_alarm_in_a_single_partition() {
+    let mut world = World::new(1, false, false, 6);
+    world.suffer(Fault::Crash([3, 0, 0]));
+    world.apply(&Step::Snapshot);
+    assert_eq!(world.source.synced().problems(), []);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases * 4, ..ProptestConfig::default() })]
 
