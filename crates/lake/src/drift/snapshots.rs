@@ -140,7 +140,7 @@ impl Snapshots {
             return run.extend(at, event, change);
         }
         // If nothing has ended the previous run, those of other partitions may continue across this start.
-        let open = self.runs.get(&at.partition).filter(|run| !run.keys.is_empty());
+        let open = self.runs.get(&at.partition).filter(|run| !run.keys.is_empty() && !self.combines_tables);
         let superseded = open.map(|run| run.ended_at).filter(|end| *end < at.timestamp);
         let mut run = Run {
             start: at.offset,
@@ -237,7 +237,9 @@ impl Snapshots {
         let has_start = first.is_some() || start.first_marker == Marker::Unmarked && started_at > start.started_at;
         let has_both_ends = has_start && self.runs.values().any(is_end);
         let runs = all().filter(|(_, run)| is_part(run)).collect();
-        Some(Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker }.unless_merged())
+        let snapshot = Snapshot { runs, started_at, previous_end, has_both_ends, has_first_marker };
+        let is_merged = snapshot.spans_superseded_events() || snapshot.spans_first_markers() && !self.combines_tables;
+        Some(if is_merged { snapshot.in_doubt() } else { snapshot })
     }
 }
 
@@ -255,14 +257,22 @@ pub(super) struct Snapshot<'a> {
 }
 
 impl Snapshot<'_> {
-    /// If the runs span several snapshots that no known end separates, nothing shows where the latest one starts in
-    /// each partition. All of their rows are then in doubt until the next one.
-    fn unless_merged(self) -> Self {
+    /// Whether it has events from both sides of a start that one partition has revealed, and no known end explains.
+    fn spans_superseded_events(&self) -> bool {
         let start = self.earliest_time();
         let starts_within = |run: &Run| run.superseded >= Some(start) || run.started_at > start;
-        if !self.runs.values().any(|run| run.superseded > self.previous_end && starts_within(run)) {
-            return self;
-        }
+        self.runs.values().any(|run| run.superseded > self.previous_end && starts_within(run))
+    }
+
+    /// Whether several partitions have had a first marker since the last known end.
+    fn spans_first_markers(&self) -> bool {
+        let is_first = |run: &&&Run| run.first_marker == Marker::First && Some(run.started_at) > self.previous_end;
+        self.runs.values().filter(is_first).count() > 1
+    }
+
+    /// For runs that span several snapshots. Nothing shows where the latest one starts in each partition, so all of
+    /// their rows are in doubt until the next one.
+    fn in_doubt(self) -> Self {
         Self { previous_end: Some(self.latest_time()), has_both_ends: false, ..self }
     }
 

@@ -41,7 +41,9 @@ struct World {
     revealed: Option<BTreeSet<i32>>,
     /// The keys of the latest snapshot, if it was interrupted and no run ID shows that.
     unmarked: BTreeSet<i32>,
-    /// Those keys, if the next snapshot has repeated none of them, so that both look like one.
+    /// Whether that snapshot's first marker has arrived.
+    has_first_marker: bool,
+    /// Those keys, if the next snapshot has repeated neither one of them nor that marker, so that both look like one.
     ambiguous: BTreeSet<i32>,
     table: Table,
 }
@@ -51,8 +53,9 @@ impl World {
     fn new(partitions: i32, is_mongodb: bool, sends_run_id: bool, rows: i32) -> Self {
         let name = (if is_mongodb { "collection" } else { "table" }, "t");
         let source = Source { name, sends_run_id, ..Source::new(partitions) };
-        let (revealed, unmarked, ambiguous, table) = Default::default();
-        let mut world = Self { source, rows: (0..rows).collect(), revealed, unmarked, ambiguous, table };
+        let (revealed, unmarked, has_first_marker, ambiguous, table) = Default::default();
+        let rows = (0..rows).collect();
+        let mut world = Self { source, rows, revealed, unmarked, has_first_marker, ambiguous, table };
         world.snapshot();
         world
     }
@@ -61,7 +64,12 @@ impl World {
         self.source.snapshot(&self.ids());
         self.revealed = Some(self.rows.clone());
         let unmarked = std::mem::take(&mut self.unmarked);
-        self.ambiguous = if unmarked.is_disjoint(&self.rows) { unmarked } else { BTreeSet::new() };
+        let is_revealed = !unmarked.is_disjoint(&self.rows) || self.has_first_marker && self.marks_first();
+        self.ambiguous = if is_revealed { BTreeSet::new() } else { unmarked };
+    }
+
+    fn marks_first(&self) -> bool {
+        self.source.name.0 == "table" && self.rows.len() > 1
     }
 
     fn assert_right_or_flagged(&self) {
@@ -83,6 +91,7 @@ impl World {
                 self.source.snapshot_of(&self.ids(), arrives);
                 if !self.source.sends_run_id {
                     self.unmarked = (0..).zip(self.ids()).filter(|(i, id)| arrives(*i, *id)).map(|it| it.1).collect();
+                    self.has_first_marker = self.marks_first() && arrives(0, self.ids()[0]);
                 }
                 self.source.restarts += 1;
                 self.revealed = None;
@@ -154,10 +163,10 @@ fn a_deleted_row_is_flagged_when_a_partition_cannot_tell_two_snapshots_apart() {
 
 #[test]
 fn a_deleted_row_is_flagged_when_only_a_first_marker_shows_a_restart() {
-    for (partitions, arrived) in [(2, [1, 2, 0]), (2, [3, 2, 0]), (3, [1, 2, 0]), (3, [1, 2, 3])] {
+    for (partitions, arrived, deleted) in [(2, [1, 2, 0], 1), (3, [1, 2, 3], 1), (2, [1, 0, 0], 0)] {
         let mut world = World::new(partitions, false, false, 6);
         world.suffer(Fault::Crash(arrived));
-        [Step::Lose(1), Step::Snapshot].iter().for_each(|step| world.apply(step));
+        [Step::Lose(deleted), Step::Snapshot].iter().for_each(|step| world.apply(step));
         assert_ne!(world.source.synced().problems(), [], "{partitions}, {arrived:?}");
     }
 }
