@@ -32,6 +32,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -73,6 +74,7 @@ public final class OnceInOrder {
             }
             admin.createTopics(List.of(new NewTopic(TOPIC, PARTITIONS, REPLICAS).configs(configs))).all().get();
         }
+        awaitLeaders();
         List<Thread> members = new ArrayList<>();
         for (int i = 0; i < MEMBERS; i++) {
             members.add(new Thread(OnceInOrder::readInGroup));
@@ -94,6 +96,17 @@ public final class OnceInOrder {
             member.join();
         }
         System.out.println("verdict\t" + (ofGroup == null || wrong.startsWith("fail") ? wrong : ofGroup));
+    }
+
+    /**
+     * A broker that is still creating a partition rejects the first batch and may then accept the second, after which
+     * the first can never be written (KAFKA-15591).
+     */
+    static void awaitLeaders() {
+        var partitions = IntStream.range(0, PARTITIONS).mapToObj(index -> new TopicPartition(TOPIC, index)).toList();
+        try (var consumer = new KafkaConsumer<>(config(Map.of()), new LongDeserializer(), new LongDeserializer())) {
+            consumer.endOffsets(partitions, Duration.ofMinutes(2));
+        }
     }
 
     /** The address of the nodes, the configs in CLIENT_FILE, and these. */
