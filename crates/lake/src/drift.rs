@@ -24,7 +24,6 @@
 //!
 //! Pure: no IO, no clock, no randomness.
 
-mod key_sample;
 mod schemas;
 mod snapshots;
 #[cfg(test)]

@@ -4,21 +4,24 @@
 //! position in the database's log is only a hint: two snapshots can share one, and the threads of a parallel snapshot
 //! can each have their own. In doubt, a snapshot is taken to start earlier and not to have ended, so that pruning
 //! deletes fewer rows.
+//!
+//! Some snapshots follow each other without any marker. Only a repeated key reveals them, because a snapshot has each
+//! key once. The caller has the rows, so it finds the repeated keys.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Mark, Position, key_sample::KeySample};
-use crate::rows::{
-    change::Change,
-    event::{Marker, SnapshotEvent},
-};
+use super::{Mark, Position};
+use crate::rows::event::{Marker, SnapshotEvent};
 
 /// Consecutive snapshot events in one partition. It spans several snapshots if their markers went to other partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Run {
+    /// The offsets of its first and its latest event.
     start: i64,
+    #[serde(default)]
+    latest: i64,
     /// The database position of its latest event, and the offset from which all events have had it.
     source_position: String,
     position_start: i64,
@@ -40,9 +43,9 @@ struct Run {
     /// The timestamp of the first streamed event that has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     streamed_at: Option<i64>,
-    /// Empty unless the next snapshot could pass for the rest of this one.
-    #[serde(default, skip_serializing_if = "KeySample::is_empty")]
-    keys: KeySample,
+    /// Whether the next snapshot could pass for the rest of this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_end_unnoticed: bool,
     /// The timestamp of the latest event that must belong to an earlier snapshot whose end may be unknown: its key came
     /// again, or a first marker followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,25 +76,22 @@ impl Run {
         self.previous_end.into_iter().chain(end)
     }
 
-    fn extend(&mut self, at: Position, event: SnapshotEvent<'_>, change: Change<'_>) {
+    fn extend(&mut self, at: Position, event: SnapshotEvent<'_>) {
         if self.source_position != event.position {
             (self.source_position, self.position_start) = (event.position.to_owned(), at.offset);
         }
-        (self.ended_at, self.has_last) = (at.timestamp, event.marker == Marker::Last);
+        (self.latest, self.ended_at, self.has_last) = (at.offset, at.timestamp, event.marker == Marker::Last);
         // MongoDB's connector marks only the end of its last collection, and only the run ID shows a restart.
-        let may_end_unnoticed = event.marker == Marker::Unmarked || event.connector_run.is_none();
-        if let Change::Upsert(key) = change
-            && (may_end_unnoticed || !self.keys.is_empty())
-        {
-            self.superseded = self.superseded.max(self.keys.observe(key, at.timestamp));
-        }
-        if self.has_last {
-            self.keys = KeySample::default();
-        }
+        self.may_end_unnoticed |= event.marker == Marker::Unmarked || event.connector_run.is_none();
+    }
+
+    /// Whether its snapshot may have ended with its latest event, although nothing shows that.
+    fn is_open_ended(&self) -> bool {
+        self.may_end_unnoticed && !self.has_last && !self.is_closed
     }
 
     fn close(&mut self, streamed_at: Option<i64>) {
-        (self.is_closed, self.keys) = (true, KeySample::default());
+        self.is_closed = true;
         self.streamed_at = self.streamed_at.or(streamed_at);
     }
 
@@ -124,7 +124,7 @@ impl Snapshots {
     }
 
     /// `table` is empty if the record does not name one, and `event` is `None` outside of snapshots.
-    pub(super) fn observe(&mut self, at: Position, table: &str, event: Option<SnapshotEvent<'_>>, change: Change<'_>) {
+    pub(super) fn observe(&mut self, at: Position, table: &str, event: Option<SnapshotEvent<'_>>) {
         let (is_next_table, gap) = (self.note_table(table), self.gaps.remove(&at.partition));
         let run = self.runs.get_mut(&at.partition);
         let Some(event @ SnapshotEvent { marker, position, connector_run }) = event else {
@@ -137,13 +137,14 @@ impl Snapshots {
         let is_over = run.as_ref().is_some_and(|run| run.is_over(connector_run));
         let starts_snapshot = (marker == Marker::First || is_over) && !is_next_table;
         if let Some(run) = run.filter(|run| !run.is_closed && !starts_snapshot) {
-            return run.extend(at, event, change);
+            return run.extend(at, event);
         }
         // If nothing has ended the previous run, those of other partitions may continue across this start.
-        let open = self.runs.get(&at.partition).filter(|run| !run.keys.is_empty() && !self.combines_tables);
+        let open = self.runs.get(&at.partition).filter(|run| run.is_open_ended() && !self.combines_tables);
         let superseded = open.map(|run| run.ended_at).filter(|end| *end < at.timestamp);
         let mut run = Run {
             start: at.offset,
+            latest: at.offset,
             source_position: position.to_owned(),
             position_start: at.offset,
             connector_run,
@@ -155,11 +156,44 @@ impl Snapshots {
             gap,
             is_closed: false,
             streamed_at: None,
-            keys: KeySample::default(),
+            may_end_unnoticed: false,
             superseded,
         };
-        run.extend(at, event, change);
+        run.extend(at, event);
         self.runs.insert(at.partition, run);
+    }
+
+    /// Whether the record that was just observed is in a run that only a repeated key may show to span two snapshots.
+    pub(super) fn needs_key_check(&self, at: Position) -> bool {
+        self.runs.get(&at.partition).is_some_and(|run| run.may_end_unnoticed && run.latest == at.offset)
+    }
+
+    /// No record with a lower timestamp matters to [`Self::observe_repeated_key`].
+    pub(super) fn key_check_start(&self, partition: i32) -> Option<i64> {
+        let run = self.runs.get(&partition).filter(|run| run.may_end_unnoticed)?;
+        Some(run.superseded.map_or(run.started_at, |known| run.started_at.max(known.saturating_add(1))))
+    }
+
+    /// A snapshot event with this timestamp has the key of an `earlier` record in its partition.
+    pub(super) fn observe_repeated_key(&mut self, earlier: Position, timestamp: i64) {
+        // A producer's retry keeps the timestamp. The offset alone may be that of a record that the log has lost.
+        if let Some(run) = self.runs.get_mut(&earlier.partition).filter(|run| run.may_end_unnoticed)
+            && earlier.offset >= run.start
+            && (run.started_at..timestamp).contains(&earlier.timestamp)
+        {
+            run.superseded = run.superseded.max(Some(earlier.timestamp));
+        }
+    }
+
+    /// Assumes that the events that have continued a run of an `earlier` state repeat its keys.
+    pub(super) fn assume_repeated_keys(&mut self, earlier: &Self, partition: i32) {
+        if let Some(known) = earlier.runs.get(&partition).filter(|run| run.is_open_ended())
+            && let Some(run) = self.runs.get_mut(&partition)
+            && run.start == known.start
+            && run.latest > known.latest
+        {
+            run.superseded = run.superseded.max(Some(known.ended_at));
+        }
     }
 
     /// Returns whether it differs from the previous one.
@@ -193,10 +227,13 @@ impl Snapshots {
         (self.runs, self.gaps) = Default::default();
     }
 
-    /// Adopts what another instance has observed in one partition.
+    /// Adopts what another instance has observed in one partition. The two may have checked different keys.
     pub(super) fn merge(&mut self, other: &Self, partition: i32) {
-        self.forget_partition(partition);
-        self.runs.extend(other.runs.get(&partition).map(|run| (partition, run.clone())));
+        let own = self.runs.remove(&partition);
+        if let Some(run) = other.runs.get(&partition) {
+            let superseded = own.filter(|own| own.start == run.start).and_then(|own| own.superseded);
+            self.runs.insert(partition, Run { superseded: superseded.max(run.superseded), ..run.clone() });
+        }
         self.combines_tables |= other.combines_tables;
         other.table.iter().for_each(|table| _ = self.note_table(table));
     }

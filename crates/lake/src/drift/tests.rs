@@ -144,30 +144,37 @@ impl Table {
         self.drift.has_stale_rows &= self.rows.values().any(|row| boundary.covers(Some(*row)));
     }
 
-    /// Skips the records that it has already.
     fn commit(&mut self, log: &[Logged]) {
+        self.change(|tracker, table| table.observe(tracker, log));
+    }
+
+    /// Skips the records that it has already.
+    fn observe(&mut self, tracker: &mut Tracker, log: &[Logged]) {
         let (mut classifier, mut decoder) = (Classifier::new(Mode::Debezium), Decoder::default());
-        self.change(|tracker, table| {
-            for Logged { at, key, value, run_id } in log {
-                if table.next.get(&at.partition).is_some_and(|next| at.offset < *next) {
-                    continue;
-                }
-                let Position { partition, offset, timestamp } = *at;
-                let (key, value) = (key.as_ref().map(String::as_bytes), Some(value.as_bytes()));
-                let headers =
-                    run_id.iter().map(|id| Header { key: b"__debezium.context.runId", value: Some(id.as_bytes()) });
-                let record = Record { partition, offset, timestamp, key, value, headers };
-                let (change, event) = classifier.classify(&record, &mut decoder);
-                tracker.observe(*at, change, &event);
-                match change {
-                    Change::Upsert(key) => _ = table.rows.insert(key.to_vec(), *at),
-                    Change::Delete(key) => _ = table.rows.remove(key),
-                    Change::Truncate => table.rows.clear(),
-                    Change::Skip => {}
-                }
-                table.next.insert(partition, offset + 1);
+        let mut repeats = Vec::new();
+        for Logged { at, key, value, run_id } in log {
+            if self.next.get(&at.partition).is_some_and(|next| at.offset < *next) {
+                continue;
             }
-        });
+            let Position { partition, offset, timestamp } = *at;
+            let (key, value) = (key.as_ref().map(String::as_bytes), Some(value.as_bytes()));
+            let headers =
+                run_id.iter().map(|id| Header { key: b"__debezium.context.runId", value: Some(id.as_bytes()) });
+            let record = Record { partition, offset, timestamp, key, value, headers };
+            let (change, event) = classifier.classify(&record, &mut decoder);
+            tracker.observe(*at, change, &event);
+            match change {
+                Change::Upsert(key) => {
+                    let earlier = self.rows.insert(key.to_vec(), *at);
+                    repeats.extend(earlier.filter(|_| tracker.needs_key_check(*at)).zip(Some(timestamp)));
+                }
+                Change::Delete(key) => _ = self.rows.remove(key),
+                Change::Truncate => self.rows.clear(),
+                Change::Skip => {}
+            }
+            self.next.insert(partition, offset + 1);
+        }
+        repeats.into_iter().for_each(|(earlier, timestamp)| tracker.observe_repeated_key(earlier, timestamp));
     }
 
     fn skip_to(&mut self, cause: Cause, offset: i64, now: i64) {
@@ -405,7 +412,7 @@ fn a_repeated_key_reveals_snapshots_that_nothing_separates() {
     let rows = Vec::from_iter(0..300);
     // MongoDB's connector sends no last marker when it is interrupted, or when another collection follows.
     for (partitions, sends_run_id) in [(1, false), (1, true), (3, false), (3, true)] {
-        for deleted in [0..1, 0..270, 150..151, 298..299] {
+        for deleted in [0..1, 0..270, 0..298, 150..151, 298..299] {
             let case = format!("{partitions}, {sends_run_id}, {deleted:?}");
             let mut source = Source { name: ("collection", "c"), sends_run_id, ..Source::new(partitions) };
             source.snapshot_of(&rows, |index, _| index < 299);
@@ -428,6 +435,38 @@ fn a_repeated_key_reveals_snapshots_that_nothing_separates() {
             assert_eq!(table.prune(), Ok(rest.into_iter().map(i64::from).collect()), "{case}");
             assert_eq!(table.problems(), [], "{case}");
         }
+    }
+}
+
+#[test]
+fn a_key_repeats_only_within_its_run_and_with_a_later_timestamp() {
+    let mut source = Source { name: ("collection", "c"), ..Source::new(1) };
+    source.stream("c", &[1]);
+    source.snapshot(&[1, 2, 3]);
+    let (streamed, read) = (source.log[0].at, source.log[1].at);
+    let lost = Position { timestamp: streamed.timestamp, ..read };
+    for (earlier, timestamp, is_flagged) in
+        [(read, 2000, true), (read, read.timestamp, false), (streamed, 2000, false), (lost, 2000, false)]
+    {
+        let mut table = Table::default();
+        table.commit(&source.log);
+        table.change(|tracker, _| tracker.observe_repeated_key(earlier, timestamp));
+        assert_eq!(!table.problems().is_empty(), is_flagged, "{earlier:?}, {timestamp}");
+    }
+}
+
+#[test]
+fn a_key_that_one_pass_over_a_partition_finds_repeated_survives_the_next_pass() {
+    let mut source = Source { name: ("collection", "c"), ..Source::new(1) };
+    source.stream("t", &[0]);
+    source.snapshot(&[1, 2, 3]);
+    for log in [&source.log[..], &source.log[1..]] {
+        let (mut first, mut merged) = (Tracker::default(), Tracker::default());
+        Table::default().observe(&mut first, log);
+        let second = first.clone();
+        first.observe_repeated_key(source.log[1].at, 2000);
+        [first, second].iter().for_each(|pass| merged.merge(pass, 0));
+        assert!(merged.settle().boundary().covers(Some(source.log[1].at)), "{} records", log.len());
     }
 }
 

@@ -32,7 +32,7 @@ impl Tracker {
 
     /// Takes the records of each partition in order.
     pub(crate) fn observe(&mut self, at: Position, change: Change<'_>, event: &Event<'_>) {
-        self.drift.snapshots.observe(at, event.table_name, event.snapshot, change);
+        self.drift.snapshots.observe(at, event.table_name, event.snapshot);
         if event.snapshot.is_some() {
             self.drift.include_in_finished(at.timestamp);
         }
@@ -48,6 +48,28 @@ impl Tracker {
         if self.schemas.observe(event.key_fields, event.table, at) {
             self.mark_schema_changes();
         }
+    }
+
+    /// Whether the caller has to compare the key of the record that was just observed with those of earlier records,
+    /// and pass each match to [`Self::observe_repeated_key`].
+    pub(crate) fn needs_key_check(&self, at: Position) -> bool {
+        self.drift.snapshots.needs_key_check(at)
+    }
+
+    /// The lowest timestamp of the earlier records that such a key has to be compared with.
+    pub(crate) fn key_check_start(&self, partition: i32) -> Option<i64> {
+        self.drift.snapshots.key_check_start(partition)
+    }
+
+    /// A record with this timestamp needed a key check, and has the key of an `earlier` one in its partition. Further
+    /// records may have been observed since.
+    pub(crate) fn observe_repeated_key(&mut self, earlier: Position, timestamp: i64) {
+        self.drift.snapshots.observe_repeated_key(earlier, timestamp);
+    }
+
+    /// For a caller that has continued from `start`, but cannot check the keys of the records before it.
+    pub(crate) fn assume_repeated_keys(&mut self, start: &Self, partition: i32) {
+        self.drift.snapshots.assume_repeated_keys(&start.drift.snapshots, partition);
     }
 
     /// The source table is empty, whatever happened before.
@@ -84,7 +106,7 @@ impl Tracker {
 
     /// Adopts what a copy of this tracker has observed in one partition.
     pub(crate) fn merge(&mut self, other: &Self, partition: i32) {
-        if other.is_truncated {
+        if other.is_truncated && !self.is_truncated {
             return other.clone_into(self);
         }
         for mark in other.drift.marks.iter().filter(|mark| mark.is_schema_change() || mark.at.partition == partition) {

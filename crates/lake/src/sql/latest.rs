@@ -52,7 +52,7 @@ use super::{
     schemas::Access,
 };
 use crate::{
-    drift::Tracker,
+    drift::{Position, Tracker},
     rows::{
         change::{Change, Classifier, Mode, UNDECODABLE_KEY},
         declared::Typing,
@@ -232,6 +232,23 @@ impl Partition {
         Self { map, position: None, coverage, tracker, is_provisional: false, memory, total }
     }
 
+    /// Takes a change event before the map does.
+    fn observe(&mut self, at: Position, change: Change<'_>, event: &Event<'_>) {
+        self.tracker.observe(at, change, event);
+        self.map.keeps_all_keys = self.tracker.needs_key_check(at);
+        if let Change::Upsert(key) = change
+            && (event.has_old_key || self.map.keeps_all_keys)
+            && let Some(earlier) = self.map.get(key).map(|entry| entry.record(at.partition))
+        {
+            if event.has_old_key && earlier.value.is_some() {
+                self.tracker.mark(Cause::KeyReused, at.next());
+            }
+            if self.map.keeps_all_keys {
+                self.tracker.observe_repeated_key(earlier.position(), at.timestamp);
+            }
+        }
+    }
+
     /// Returns whether there is memory for the map as it is now.
     fn account(&mut self, bytes_max: usize) -> bool {
         let (old, new) = (self.memory.size(), self.map.bytes());
@@ -409,6 +426,8 @@ async fn read_in_passes(
             return Err(SqlError::Memory);
         };
         share.audit_log(&out.source, log, &partition);
+        let awaits_passes = !open.is_empty() && partition.tracker.key_check_start(log.partition).is_some();
+        share.audit.set_keys_unchecked(log.partition, awaits_passes);
         if let Some(table) = &mut table {
             table.cover(log, partition.coverage);
             if partition.map.is_truncated {
@@ -481,10 +500,7 @@ async fn catch_up(
                 if mode == Mode::Debezium {
                     has_undecodable_keys |= event.is_key_undecodable;
                     // Another user may be able to decode the key, so it is no problem of the table.
-                    partition.tracker.observe(record.position(), change, &Event { is_key_undecodable: false, ..event });
-                    if event.has_old_key && matches!(change, Change::Upsert(key) if partition.map.has_row(key)) {
-                        partition.tracker.mark(Cause::KeyReused, record.position().next());
-                    }
+                    partition.observe(record.position(), change, &Event { is_key_undecodable: false, ..event });
                 }
                 partition.map.put(&record, change, shown, keys);
             }

@@ -278,6 +278,11 @@ impl<'a> Append<'a> {
                     }
                     has_row = matches!(change, change::Change::Upsert(_));
                     changes.push(partition, record.offset, change, event.has_old_key);
+                    if let change::Change::Upsert(key) = change
+                        && self.provisional.needs_key_check(record.position())
+                    {
+                        changes.push_snapshot_key(record.position(), key);
+                    }
                 }
                 let is_misfit = has_row && self.rows.push(&record, &mut self.decoder) != Pushed::Fits;
                 if self.decoder.take_new_envelope().is_some() || is_new || is_misfit {

@@ -5,11 +5,13 @@
 //!
 //! - `changes`: the keys that one commit changes. `index`: where a data file has them.
 //! - [`Keyed`] turns both into delete files. `writer` has the steps that a keyed table adds to a sync.
+//! - `snapshot_keys` finds the keys that Debezium's snapshots repeat.
 //! - `stale` finds the rows that may differ from their source.
 //! - `tombstones` repairs a table whose writer was away for longer than the topic keeps its tombstones.
 
 mod changes;
 mod index;
+mod snapshot_keys;
 mod stale;
 mod tombstones;
 mod writer;
@@ -45,7 +47,7 @@ use super::{
     sync::log,
     upkeep::{Sizes, delete_all},
 };
-use crate::rows::change::Mode;
+use crate::{drift::Tracker, rows::change::Mode};
 
 /// The table property with the mode. An append-only table does not have it.
 pub(super) const MODE: &str = "milena.mode";
@@ -221,11 +223,13 @@ impl Keyed {
         &mut self,
         base: Base<'_>,
         changes: Changes,
+        tracker: &mut Tracker,
         change: &mut Change,
     ) -> Result<Conflicts, TableError> {
         let (table, mut latest, files) = (base.table, changes.finish(), base.manifests.files(base.table).await?);
         let (existing, mut stale) = (DeleteFiles::new(&files), Vec::new());
         let (mut has_duplicates, mut replaces_live_row) = (latest.keys.has_duplicates(), false);
+        latest.snapshot_keys.check_commit(tracker);
         if latest.is_truncated {
             for file in files.iter().filter(|file| file.is_data()) {
                 change.removed.insert(Arc::clone(&file.path));
@@ -233,6 +237,7 @@ impl Keyed {
             }
         } else if !latest.keys.is_empty() {
             self.index(table, &files).await?;
+            let offsets = change.offsets.as_ref().expect("an append has offsets");
             for file in files.iter().filter(|file| file.is_data()) {
                 let index = &self.indexes[&file.path];
                 let (affected, replaced) = (index.find(&latest.keys)?, index.find(&latest.moved)?.deleted);
@@ -241,6 +246,8 @@ impl Keyed {
                     has_duplicates |= !affected.duplicated.is_subset(deleted);
                     replaces_live_row |= !replaced.is_subset(deleted);
                 }
+                let (changed, hasher) = ((file, &affected.deleted), &self.resources.hasher);
+                latest.snapshot_keys.check_file((table, offsets), changed, hasher, tracker).await?;
                 stale.push((file.clone(), affected.deleted));
                 tokio::task::yield_now().await;
             }

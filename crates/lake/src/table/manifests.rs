@@ -7,7 +7,8 @@ use iceberg::{
     io::FileIO,
     spec::{
         DataContentType, DataFile, Datum, Manifest, ManifestContentType, ManifestEntry, ManifestFile, ManifestList,
-        ManifestListWriter, ManifestStatus, ManifestWriter, ManifestWriterBuilder, Schema, Snapshot, Struct,
+        ManifestListWriter, ManifestStatus, ManifestWriter, ManifestWriterBuilder, PrimitiveLiteral, Schema, Snapshot,
+        Struct,
     },
 };
 use parking_lot::Mutex;
@@ -39,6 +40,13 @@ pub(crate) struct Entry {
 impl Entry {
     pub(crate) fn is_data(&self) -> bool {
         self.content == DataContentType::Data
+    }
+
+    /// Whether the manifest shows that all of its records have a lower timestamp.
+    pub(super) fn ends_before(&self, table: &Table, timestamp: i64) -> bool {
+        let id = table.metadata.current_schema().field_id_by_name(Meta::Timestamp.name());
+        let upper = self.bounds.iter().find(|(column, ..)| Some(*column) == id).map(|(.., upper)| upper.literal());
+        matches!(upper, Some(PrimitiveLiteral::Long(micros)) if micros / 1000 < timestamp)
     }
 
     /// A file that is not committed yet.

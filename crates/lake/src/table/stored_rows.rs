@@ -33,7 +33,7 @@ pub(crate) struct Locator<'a> {
 
 impl<'a> Locator<'a> {
     /// The columns that a batch must have.
-    fn columns(table: &Offsets) -> Vec<&'static str> {
+    pub(super) fn columns(table: &Offsets) -> Vec<&'static str> {
         let generation = (table.generation() > 0).then_some(Meta::Generation);
         [Meta::Partition, Meta::Offset, Meta::Timestamp].into_iter().chain(generation).map(Meta::name).collect()
     }

@@ -1,6 +1,9 @@
 //! Warns if the current rows of a topic may differ from their source.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use tools_common::table_problem::{Cause, Fix, Problem};
@@ -28,13 +31,16 @@ struct Findings {
     tracker: Tracker,
     /// The row with the lowest offset in each partition, and under `None` whether a row is from an earlier topic.
     oldest: BTreeMap<Option<i32>, Option<Position>>,
+    /// The partitions in which only the remaining passes can show whether a snapshot repeats a key.
+    unchecked: BTreeSet<i32>,
 }
 
 impl Audit {
     pub(super) fn new(source: &Source) -> Result<Self, SqlError> {
         let table = source.stored.clone().filter(|stored| stored.columns.mode().is_keyed());
         let start = table.as_ref().map(|it| it.table.tracker(&it.offsets)).transpose()?.unwrap_or_default();
-        let findings = Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new() });
+        let findings =
+            Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new(), unchecked: BTreeSet::new() });
         let (topic, partitions) = (source.topic.name.clone(), source.topic.partitions.len());
         Ok(Self { topic, partitions, mode: source.layout.mode, table, start, findings })
     }
@@ -45,7 +51,15 @@ impl Audit {
     }
 
     pub(super) fn merge(&self, tracker: &Tracker, partition: i32) {
-        self.findings.lock().tracker.merge(tracker, partition);
+        let merged = &mut self.findings.lock().tracker;
+        merged.merge(tracker, partition);
+        // A query may skip any of the table's rows, so only the writer can tell whether their keys are repeated.
+        merged.assume_repeated_keys(&self.start, partition);
+    }
+
+    pub(super) fn set_keys_unchecked(&self, partition: i32, is_unchecked: bool) {
+        let unchecked = &mut self.findings.lock().unchecked;
+        _ = if is_unchecked { unchecked.insert(partition) } else { unchecked.remove(&partition) };
     }
 
     /// The log starts at this offset, and no table has its earlier records.
@@ -71,6 +85,19 @@ impl Audit {
     }
 
     pub(in crate::sql) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.problems();
+        if warnings.is_empty() && !self.findings.lock().unchecked.is_empty() {
+            warnings.push(format!(
+                "the result for topic '{}' may have outdated or deleted rows: the query ended before it had checked \
+                 all keys for a second Debezium snapshot\nRun it without LIMIT, or sync the topic with --mode debezium \
+                 and query with --warehouse.",
+                self.topic
+            ));
+        }
+        warnings
+    }
+
+    fn problems(&self) -> Vec<String> {
         let mut findings = self.findings.lock();
         let mut drift = findings.tracker.settle().clone();
         let boundary = drift.boundary();

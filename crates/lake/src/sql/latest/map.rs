@@ -11,6 +11,7 @@ use std::{
 use hashbrown::HashTable;
 use protocol::records::Header;
 
+use super::superseded::bare_record;
 use crate::rows::{
     Headers,
     change::Change,
@@ -154,6 +155,8 @@ pub(super) struct Map {
     follows_table: bool,
     /// Otherwise only the last deletes keep such an entry. These are their hashes and offsets, the oldest first.
     deletes: VecDeque<(u64, i64)>,
+    /// While it is set, a key that the query does not need also gets such an entry, so that a repeat can be found.
+    pub(super) keeps_all_keys: bool,
     pub(super) is_truncated: bool,
     hashes: Hashes,
     start: i64,
@@ -203,12 +206,18 @@ impl Map {
         }
         let value = record.value.filter(|_| is_wanted && matches!(change, Change::Upsert(_)));
         if value.is_none() && !self.follows_table {
-            if !is_wanted {
+            if is_wanted {
+                self.add_delete(own, record.offset);
+            } else if !self.keeps_all_keys {
                 return;
             }
-            self.add_delete(own, record.offset);
         }
-        let entry = Entry::new(&Record { value, ..record.clone() }, key, &mut self.room);
+        let entry = if is_wanted || self.follows_table {
+            Entry::new(&Record { value, ..record.clone() }, key, &mut self.room)
+        } else {
+            let (offset, timestamp) = (record.offset, record.timestamp);
+            Entry::new(&Record { offset, timestamp, ..bare_record(None, None) }, key, &mut self.room)
+        };
         self.bytes += entry.bytes();
         self.entries.insert_unique(own, entry, |entry| hash(entry.key()));
         match decoded {
@@ -221,8 +230,8 @@ impl Map {
         }
     }
 
-    pub(super) fn has_row(&self, key: &[u8]) -> bool {
-        self.entries.find(hash(key), |entry| entry.key() == key).is_some_and(|entry| entry.record(0).value.is_some())
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
+        self.entries.find(hash(key), |entry| entry.key() == key)
     }
 
     fn add_delete(&mut self, own: u64, offset: i64) {

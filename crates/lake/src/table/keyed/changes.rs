@@ -11,7 +11,8 @@ use std::{
     ops::Range,
 };
 
-use crate::rows::change::Change;
+use super::snapshot_keys::{SnapshotKey, SnapshotKeys};
+use crate::{drift::Position, rows::change::Change};
 
 /// Identifies a key within a partition. Rows are matched by these 128 bits alone: among a billion keys, the chance of
 /// any collision is below 1 in 10^20.
@@ -57,6 +58,7 @@ pub(super) struct KeyChange {
 struct Tally {
     records: i64,
     changes: usize,
+    snapshot_keys: usize,
     skipped: i64,
     truncated_at: Option<i64>,
 }
@@ -66,7 +68,8 @@ struct Tally {
 pub(in crate::table) struct Changes {
     hasher: KeyHasher,
     changes: Vec<KeyChange>,
-    limit: usize,
+    snapshot_keys: Vec<SnapshotKey>,
+    bytes_max: usize,
     confirmed: Tally,
     provisional: Tally,
     /// The partitions in which an offset had no record.
@@ -75,10 +78,10 @@ pub(in crate::table) struct Changes {
 
 impl Changes {
     pub(super) fn new(hasher: KeyHasher, bytes_max: usize) -> Self {
-        let (changes, confirmed, provisional, gaps) = Default::default();
+        let (changes, snapshot_keys, confirmed, provisional, gaps) = Default::default();
         // The last batch overshoots the limit, which must not make the vector double its capacity.
-        let limit = bytes_max / size_of::<KeyChange>() / 16 * 15;
-        Self { hasher, changes, limit, confirmed, provisional, gaps }
+        let bytes_max = bytes_max / 16 * 15;
+        Self { hasher, changes, snapshot_keys, bytes_max, confirmed, provisional, gaps }
     }
 
     /// The records of a partition must come in the order of their offsets.
@@ -98,6 +101,12 @@ impl Changes {
         }
     }
 
+    /// For a record that [needs a key check](crate::drift::Tracker::needs_key_check).
+    pub(in crate::table) fn push_snapshot_key(&mut self, at: Position, key: &[u8]) {
+        self.snapshot_keys.push(SnapshotKey { hash: self.hasher.hash(at.partition, key), at });
+        self.provisional.snapshot_keys += 1;
+    }
+
     /// Confirms the provisional changes, which are all records within these offsets.
     pub(in crate::table) fn confirm(&mut self, partition: i32, offsets: Range<i64>) {
         if self.provisional.records - self.confirmed.records < offsets.end - offsets.start {
@@ -110,10 +119,11 @@ impl Changes {
     pub(in crate::table) fn roll_back(&mut self) {
         self.provisional = self.confirmed;
         self.changes.truncate(self.confirmed.changes);
+        self.snapshot_keys.truncate(self.confirmed.snapshot_keys);
     }
 
     pub(in crate::table) fn is_full(&self) -> bool {
-        self.changes.len() >= self.limit
+        size_of_val(&*self.changes) + size_of_val(&*self.snapshot_keys) >= self.bytes_max
     }
 
     pub(super) fn skipped(&self) -> i64 {
@@ -138,8 +148,8 @@ impl Changes {
             is_superseded
         });
         superseded.sort_unstable();
-        let is_truncated = truncated_at.is_some();
-        Latest { keys: Keys::new(keys), superseded, is_truncated, reused_keys, moved: Keys::new(moved) }
+        let (is_truncated, snapshot_keys) = (truncated_at.is_some(), SnapshotKeys::new(self.snapshot_keys));
+        Latest { keys: Keys::new(keys), superseded, is_truncated, reused_keys, moved: Keys::new(moved), snapshot_keys }
     }
 }
 
@@ -181,6 +191,7 @@ pub(super) struct Latest {
     pub(super) reused_keys: LastOffsets,
     /// The keys to which a row has moved, and which may have a live row of an earlier commit.
     pub(super) moved: Keys,
+    pub(super) snapshot_keys: SnapshotKeys,
 }
 
 /// One change for each of some keys.

@@ -99,7 +99,7 @@ impl Writer {
             progress.current_at = round.started_at;
         }
         let (ends, earlier) = (offsets.all(), offsets.drift.clone());
-        let conflicts = match keyed.apply(self.base(table), changes, change).await {
+        let conflicts = match keyed.apply(self.base(table), changes, &mut tracker, change).await {
             Ok(conflicts) => conflicts,
             Err(error) => {
                 change.discard(table).await;

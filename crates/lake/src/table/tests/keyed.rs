@@ -11,6 +11,7 @@ use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Memory, NAME, Process, SIZES, finish, with_fields};
 use crate::{
+    drift::Tracker,
     rows::{
         Rows,
         change::{self, Classifier, Mode},
@@ -162,7 +163,8 @@ impl Writer {
         files.write(route.batch(&rows.finish()?, &files.arrow)?).await?;
         files.finish(&mut added).await?;
         let mut change = Change { added, offsets: Some(offsets), begun: now(), ..Change::default() };
-        self.conflicts = self.keyed.apply(self.process.base(table), changes, &mut change).await?;
+        self.conflicts =
+            self.keyed.apply(self.process.base(table), changes, &mut Tracker::default(), &mut change).await?;
         Ok(change)
     }
 

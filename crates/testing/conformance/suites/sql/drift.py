@@ -1,6 +1,7 @@
 """A table's problems appear in its list, in SQL and in the cluster's health, until the advice is followed."""
 
 import json
+from dataclasses import replace
 
 from engines import both_read, listed, sync
 from programs import Record, Site, dev, expect, expect_in, plain
@@ -42,11 +43,12 @@ def expired_snapshot(site: Site) -> None:
     site.write("late", [event("u", 1)])
     expect_in("without a table", "may be missing rows", site.answer("SELECT id FROM debezium.late")[1])
     expect("a late start", causes(site, "late"), ["incomplete_topic"])
-    site.write("late", snapshot(2, 3)[:1])
+    first, last = (replace(it, headers=(("__debezium.context.runId", b"1"),)) for it in snapshot(2, 3))
+    site.write("late", [first])
     expect("half a snapshot", causes(site, "late"), ["incomplete_topic", "snapshot_unfinished"])
     code, _, said = site.attempt("table", "prune", "late_latest", "--yes", *PLACE)
     expect(said, (code, "from its first event to its last" in said), (1, True))
-    site.write("late", snapshot(2, 3)[1:])
+    site.write("late", [last])
     expect_in("before the sync", "not in the latest", site.answer("SELECT id FROM debezium.late", *PLACE)[1])
     expect_in("without a table", "not in the latest", site.answer("SELECT id FROM debezium.late")[1])
     expect("the snapshot", causes(site, "late"), ["not_in_snapshot"])
@@ -84,6 +86,44 @@ def crashed_snapshot(site: Site) -> None:
     expect("the second snapshot", causes(site, "spread"), ["not_in_snapshot"])
     expect("the prune", (prune(site, "spread_latest", "--yes"), causes(site, "spread")), ((1, True), []))
     both_read(str(site.home / "lake/kafka/spread_latest"), [{"id": key} for key in range(5)])
+
+
+def document(op: str, key: int, marker: str = "true", text: str = "") -> Record:
+    """MongoDB's connector marks no first event, and no last one if another collection follows."""
+    after = json.dumps({"_id": key, "text": text})
+    value = {"after": after, "source": {"snapshot": marker, "collection": "c"}, "op": op}
+    return plain(value, f'{{"id":{key}}}')
+
+
+def unmarked_snapshots(site: Site) -> None:
+    """Only one repeated key shows that a second snapshot has begun, and that the first one's other rows are gone."""
+    for topic, is_synced_between in [("together", False), ("apart", True)]:
+        site.create(topic)
+        site.write(topic, [document("r", key) for key in range(100)])
+        if is_synced_between:
+            expect("half a snapshot", causes(site, topic), [])
+        site.write(topic, [document("r", key) for key in range(100, 200)])
+        if is_synced_between:
+            expect("a snapshot in two commits", causes(site, topic), [])
+        expect("one snapshot", site.answer(f"SELECT count(*) FROM debezium.{topic}")[1], "")
+        # The update replaces the row that is the evidence.
+        site.write(topic, [document("r", 37), document("r", 200, "last"), document("u", 37, "false")])
+        for condition in ["true", """kafka_key = '{"id":5}'"""]:
+            for place in [(), PLACE]:
+                warnings = site.answer(f"SELECT count(*) FROM debezium.{topic} WHERE {condition}", *place)[1]
+                expect_in(f"{topic}, {condition}, {place}", "outdated or deleted rows", warnings)
+        expect("two snapshots", causes(site, topic), ["snapshot_unfinished"])
+
+
+def unmarked_snapshots_in_passes(site: Site) -> None:
+    """The rows do not fit in memory, so only one of several passes sees the repeated key."""
+    site.create("wide")
+    site.write("wide", (document("r", key, text="a" * 4000) for key in range(30_000)), compression_type="lz4")
+    count, limit = "SELECT count(*) FROM debezium.wide", "SELECT _id FROM debezium.wide LIMIT 1"
+    expect("one snapshot", site.values(count, "--memory", "256MiB"), [30_000])
+    site.write("wide", [document("r", 37), document("r", 30_000, "last")])
+    for query in [count, limit]:
+        expect_in(query, "outdated or deleted rows", site.answer(query, "--memory", "256MiB")[1])
 
 
 def upgraded_table(site: Site) -> None:
@@ -167,6 +207,8 @@ def problems(outer: Site) -> str:
         expired_snapshot(site)
         recreated_topic(site)
         crashed_snapshot(site)
+        unmarked_snapshots(site)
+        unmarked_snapshots_in_passes(site)
         upgraded_table(site)
         append_table(site)
         numbers_as_text(site)
