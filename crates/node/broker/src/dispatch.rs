@@ -253,7 +253,8 @@ where
     R: ResponseBody + Send + 'static,
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
-    let (reply, to) = (handle_authorized(node, cx, request, |request| handler(node, cx, request, now)), cx.header);
+    let reply = handle_authorized(node, cx, request, now.mono, |request| handler(node, cx, request, now));
+    let to = cx.header;
     Ok(match cx.envelope {
         Some(envelope) => {
             ResponseAction::from_reply(reply.map(move |response| envelope_response(Some(response), to)), envelope)
@@ -465,11 +466,12 @@ where
             .as_ref()
             .map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.with_image(image)))
     };
-    let handler = |node: &Node, cx: &RequestContext<'_>, request: Q, now| match check(
+    let handler = |node: &Node, cx: &RequestContext<'_>, request: Q, now: Now| match check(
         node,
         cx,
         permissions().as_ref(),
         request,
+        now.mono,
     ) {
         Authorization::Allowed(request) => handler(node, cx, request, now),
         Authorization::Partial(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),

@@ -52,7 +52,7 @@ pub use outbox::{
 pub use random::Random;
 pub use request::{
     Authorizer, FORWARDED_APIS, ListenerType, LogLimit, Origin, OutdatedClients, Peer, Permissions, Principal,
-    REGISTRY_CLIENT_ID, RequestContext, SERVED_APIS, SharedFlag, is_served, served_versions,
+    REGISTRY_CLIENT_ID, RejectedBatches, RequestContext, SERVED_APIS, SharedFlag, is_served, served_versions,
 };
 pub use request_slot::{RETRY_MS, RequestError, RequestSlot};
 pub use response::{

@@ -36,11 +36,13 @@ use crate::{
 mod authorizer;
 mod log_limit;
 mod outdated_clients;
+mod rejected_batches;
 mod shared_flag;
 
 pub use authorizer::{Authorizer, Permissions};
 pub use log_limit::LogLimit;
 pub use outdated_clients::OutdatedClients;
+pub use rejected_batches::RejectedBatches;
 pub use security::Principal;
 pub use shared_flag::SharedFlag;
 
@@ -85,6 +87,7 @@ pub struct Peer {
     pub is_follower: SharedFlag,
     /// Whether its current Produce must fail instead of waiting for a stalled disk, because request memory is short.
     pub fail_on_stalled_disk: bool,
+    pub rejected_batches: RefCell<RejectedBatches>,
 }
 
 impl Peer {
@@ -105,6 +108,7 @@ impl Peer {
             client_instance: RefCell::default(),
             is_follower: SharedFlag::default(),
             fail_on_stalled_disk: false,
+            rejected_batches: RefCell::default(),
         }
     }
 

@@ -242,7 +242,7 @@ impl Log {
 
     /// Records that a client's batch was refused for a temporary reason, so the client will send it again. If it is the
     /// first of its producer, no later one is written before it.
-    pub fn record_retriable_rejection(&mut self, batch: &RecordBatch<'_>, now: Timestamp) {
+    pub fn record_retriable_rejection(&mut self, batch: &BatchHeader, now: Timestamp) {
         if batch.has_producer_id() && !self.producers.producers().contains_key(&batch.producer_id) {
             self.rejected_first_batches.note(batch, now);
         }

@@ -21,7 +21,7 @@ use metadata::{
 use protocol::{
     ErrorCode,
     api::ApiKey,
-    types::{Str, Uuid},
+    types::{Monotonic, Str, Uuid},
 };
 
 use crate::node::Node;
@@ -62,6 +62,8 @@ pub(crate) struct AuthorizationContext<'a> {
     version: i16,
     /// Whether the request came to a controller's listener.
     is_controller: bool,
+    peer: &'a Peer,
+    now: Monotonic,
 }
 
 impl Deref for AuthorizationContext<'_> {
@@ -115,6 +117,7 @@ pub(crate) fn check<Q: Authorize<R>, R>(
     cx: &RequestContext<'_>,
     permissions: Option<&Permissions>,
     request: Q,
+    now: Monotonic,
 ) -> Authorization<Q, R> {
     match permissions {
         None => Authorization::Allowed(request),
@@ -127,8 +130,8 @@ pub(crate) fn check<Q: Authorize<R>, R>(
             {
                 return Authorization::Allowed(request);
             }
-            let deletes_topics = node.config.logs.delete_topics;
-            request.check(&AuthorizationContext { permissions, deletes_topics, version: cx.version(), is_controller })
+            let (deletes_topics, version, peer) = (node.config.logs.delete_topics, cx.version(), cx.peer);
+            request.check(&AuthorizationContext { permissions, deletes_topics, version, is_controller, peer, now })
         }
     }
 }
@@ -138,13 +141,14 @@ pub(crate) fn handle_authorized<Q, R>(
     node: &Node,
     cx: &RequestContext<'_>,
     request: Q,
+    now: Monotonic,
     handler: impl FnOnce(Q) -> Reply<R>,
 ) -> Reply<R>
 where
     Q: Authorize<R>,
     R: 'static,
 {
-    match check(node, cx, cx.permissions.as_ref(), request) {
+    match check(node, cx, cx.permissions.as_ref(), request, now) {
         Authorization::Allowed(request) => handler(request),
         Authorization::Partial(request, add) => match handler(request) {
             Reply::NoResponse => Reply::Close("a request that has no response was partially denied"),
@@ -211,5 +215,5 @@ macro_rules! open {
     )*};
 }
 
-use server_common::{Permissions, Reply, RequestContext};
+use server_common::{Peer, Permissions, Reply, RequestContext};
 use {open, whole};

@@ -14,6 +14,9 @@
 //!   is in the log, and may yet be committed.
 //! - A retry of one of a producer's last five batches gets the offset of the first success, and the batch's own
 //!   timestamp instead of the append time.
+//! - If a producer's first batch gets a retriable error, its next ones get OUT_OF_ORDER_SEQUENCE_NUMBER until the first
+//!   is written. Before the broker leads the partition, that holds only within a connection
+//!   ([`RejectedBatches`](server_common::RejectedBatches)).
 //! - When a disk is getting full, producers are slowed down as by a quota: the response has a throttle time of up to a
 //!   second, and the connection's next request waits that long. When it is full, batches get KAFKA_STORAGE_ERROR, which
 //!   clients retry (`milena.disk.reserve.bytes`).
@@ -80,6 +83,8 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
         permissions: cx.permissions.as_ref(),
         fail_on_stalled_disk: cx.peer.fail_on_stalled_disk,
     };
+    let mut rejected = cx.peer.rejected_batches.borrow_mut();
+    rejected.remove_expired(now.mono);
     let mut builder = ResponseBuilder { acks: params.acks, ..ResponseBuilder::default() };
     let (mut unverified, mut awaiting_schemas) = (Vec::new(), Vec::new());
     let superseded = superseded_batches(&request.topic_data);
@@ -98,7 +103,16 @@ pub(crate) fn handle(node: &Node, cx: &RequestContext<'_>, request: ProduceReque
             }
             let position = builder.add_partition(data.index);
             let records = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
-            match validate_and_append(node, &params, &key, data.index, records, now) {
+            let outcome = find_writable(node, &params, (&key, data.index), records, now).and_then(|found| {
+                if let Some(first) = rejected.take(topic, data) {
+                    found.partition.record_retriable_rejection(&first, now.wall);
+                }
+                validate_and_append(node, &params, found, records, now)
+            });
+            if outcome.as_ref().is_err_and(ProduceError::is_retriable) {
+                rejected.insert(topic, data, now.mono);
+            }
+            match outcome {
                 Ok(BatchOutcome::AwaitsTransaction(pending)) => unverified.push((position, pending)),
                 Ok(BatchOutcome::AwaitsSchemas(batch)) => awaiting_schemas.push((position, batch)),
                 Ok(BatchOutcome::Appended(appended)) => builder.set_result(position, Ok(appended), &cx.budget),
@@ -205,6 +219,15 @@ enum ProduceError {
 }
 
 impl ProduceError {
+    /// Whether the producer will send a batch again that has not reached the log or failed there.
+    fn is_retriable(&self) -> bool {
+        match self {
+            Self::Code(code) => code.is_retriable(),
+            Self::Append { error, .. } => error.code().is_retriable(),
+            Self::Invalid { .. } | Self::Unverified { .. } => false,
+        }
+    }
+
     fn write_to(self, response: &mut PartitionProduceResponse<'static>, budget: &ResponseBudget) {
         response.base_offset = Offset::NONE;
         match self {
@@ -294,14 +317,19 @@ impl ResponseBuilder {
     }
 }
 
-fn validate_and_append(
+/// A partition that this broker leads, and that currently accepts the request's batch.
+struct Writable {
+    partition: Arc<Partition>,
+    log_start: Offset,
+}
+
+fn find_writable(
     node: &Node,
     params: &ProduceParams<'_>,
-    topic: &TopicKey,
-    index: i32,
+    (topic, index): (&TopicKey, i32),
     records: &[u8],
     now: Now,
-) -> Result<BatchOutcome, ProduceError> {
+) -> Result<Writable, ProduceError> {
     if !matches!(params.acks, -1..=1) {
         return Err(ProduceError::Code(ErrorCode::INVALID_REQUIRED_ACKS));
     }
@@ -315,11 +343,21 @@ fn validate_and_append(
     if is_internal(partition.topic()) && !params.allows_internal_topics {
         return Err(ProduceError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
-    let topic_config = partition.config();
     let log_start = partition.check_produce(params.acks, records, now.wall).map_err(|error| match error {
         AppendError::ReadOnly(_) => ProduceError::Append { error, log_start: partition.log_start() },
         error => ProduceError::Code(error.code()),
     })?;
+    Ok(Writable { partition, log_start })
+}
+
+fn validate_and_append(
+    node: &Node,
+    params: &ProduceParams<'_>,
+    Writable { partition, log_start }: Writable,
+    records: &[u8],
+    now: Now,
+) -> Result<BatchOutcome, ProduceError> {
+    let topic_config = partition.config();
     let validated = validate_produce(records, &topic_config.rules, now.wall)
         .map_err(|error| ProduceError::Invalid { error, log_start })?;
     let attributes = validated.header.attributes;

@@ -12,6 +12,7 @@ use protocol::{
 use crate::{
     batches::{sequenced, values},
     node::TestNode,
+    permissions::AUTHORIZER,
     requests::START,
 };
 
@@ -116,6 +117,37 @@ fn a_producer_without_state_may_begin_anywhere() {
     let node = with_topic();
     assert_eq!(send(&node, 4, 1234, 1).0, ErrorCode::NONE);
     assert_eq!(send(&node, 4, 1235, 1).0, ErrorCode::NONE);
+}
+
+#[test]
+fn a_batch_that_arrives_before_its_topic_is_not_overtaken() {
+    // An authorizer rejects unknown topics itself.
+    let with_authorizer = [AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")];
+    for settings in [&[][..], &with_authorizer] {
+        let node = TestNode::with(settings);
+        for sequence in [0, 1] {
+            assert_eq!(send(&node, 0, sequence, 1).0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        node.topic("t", 2, &[]);
+        for sequence in [2, 1] {
+            assert_eq!(send(&node, 0, sequence, 1).0, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, "{settings:?}");
+        }
+        let other_partition = node.produce_at(11, "t", 1, sequenced(1, 0, 2, 1));
+        assert_eq!(other_partition.error_code, ErrorCode::NONE);
+        let written = [0, 1, 2].map(|sequence| send(&node, 0, sequence, 1));
+        assert_eq!(written, [0, 1, 2].map(|offset| (ErrorCode::NONE, Offset(offset))));
+    }
+}
+
+#[test]
+fn a_rejected_batch_does_not_block_a_producer_that_has_moved_on() {
+    for case @ (rejected, delay_ms, epoch, next) in [(0, 30_000, 0, 1), (0, 0, 1, 1), (0, 0, 0, 2), (70, 0, 0, 71)] {
+        let node = TestNode::new();
+        assert_eq!(send(&node, 0, rejected, 1).0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        node.pass_ms(delay_ms);
+        node.topic("t", 1, &[]);
+        assert_eq!(send(&node, epoch, next, 1).0, ErrorCode::NONE, "{case:?}");
+    }
 }
 
 #[test]

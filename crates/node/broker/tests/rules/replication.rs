@@ -3,10 +3,11 @@
 
 use std::{ops::Range, sync::Arc};
 
-use broker::node::Node;
+use broker::{dispatch::dispatch, node::Node};
 use metadata::image::PartitionImage;
 use protocol::{
     ErrorCode,
+    api::{self, FRAME_SIZE_LEN},
     messages::{
         alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
@@ -21,6 +22,7 @@ use protocol::{
 };
 use replica_manager::FetchWaiter;
 use replication::isr::AlterPartitionResult;
+use server_common::{Peer, ResponseAction};
 
 use crate::{
     batches::{batch, sequenced, values},
@@ -262,6 +264,32 @@ fn with_fewer_in_sync_than_min_insync_replicas_nothing_is_committed() {
     let mut pair = pair.until_in_sync(&[leader, follower]);
     assert_eq!(only_produced(pair.cluster.finish(early)).error_code, GOOD);
     assert_eq!(pair.consume(leader, 0).high_watermark, Offset(1));
+}
+
+#[test]
+fn the_first_batches_of_a_producer_keep_their_order_when_the_broker_becomes_leader_between_them() {
+    let mut pair = Pair::new(&[]);
+    let (peer, at) = (Peer::new(([127, 0, 0, 1], 1).into(), "PLAINTEXT".into(), false), pair.follower);
+    let topic_id = pair.topic_id;
+    let send = |cluster: &Cluster, sequence| {
+        let mut request = produce_request(1, &[("", 0, sequenced(1, 0, sequence, 1))]);
+        request.topic_data[0].topic_id = topic_id;
+        let frame = api::request_frame(&request, 13, 0, None).expect("a request");
+        let ResponseAction::Send(response) = dispatch(cluster.node(at), &peer, &frame[FRAME_SIZE_LEN..], cluster.now)
+        else {
+            panic!("acks=1 waits for nothing")
+        };
+        let frame = response.into_bytes().expect("it is in memory").leak();
+        only_produced(api::decode_response::<ProduceRequest<'_>>(&frame[FRAME_SIZE_LEN..], 13).expect("a response").1)
+    };
+    assert_eq!(send(&pair.cluster, 0).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    pair.cluster.kill(pair.leader);
+    let id = pair.cluster.members[at].id;
+    let mut pair =
+        pair.until("the follower leads", |node| partition(node).is_some_and(|known| known.leader == Some(id)));
+    pair.cluster.pass(100);
+    let codes = [1, 0, 1].map(|sequence| send(&pair.cluster, sequence).error_code);
+    assert_eq!(codes, [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, GOOD, GOOD]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use metadata::Image;
 use protocol::{
     ErrorCode, bugs,
-    records::{RecordBatch, TimestampType, ValidatedBatch},
+    records::{BatchHeader, RecordBatch, TimestampType, ValidatedBatch},
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::{
@@ -90,10 +90,8 @@ impl Partition {
     }
 
     /// Notes that a valid batch is refused for now, so that its producer's next one does not overtake it.
-    pub fn record_retriable_rejection(&self, records: &[u8], now: Timestamp) {
-        if let Some(batch) = RecordBatch::new(records) {
-            self.lock_log().log.record_retriable_rejection(&batch, now);
-        }
+    pub fn record_retriable_rejection(&self, batch: &BatchHeader, now: Timestamp) {
+        self.lock_log().log.record_retriable_rejection(batch, now);
     }
 
     /// Writes a producer's batch; the first of a transaction with the guard of

@@ -51,6 +51,12 @@ impl Authorize<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
             if name == REMOTE_LOG_METADATA && by.is_node() { Ok(()) } else { by.check_topic(Write, &name) }
         };
         let refused = take_failed(&mut self.topic_data, check);
+        // The topic may be known by the time that the producer's next batch arrives.
+        let mut rejected = by.peer.rejected_batches.borrow_mut();
+        rejected.remove_expired(by.now);
+        for (topic, _) in refused.iter().filter(|(_, code)| code.is_retriable()) {
+            topic.partition_data.iter().for_each(|data| rejected.insert(topic, data, by.now));
+        }
         if self.acks == 0 && self.topic_data.is_empty() && !refused.is_empty() {
             return Authorization::Close("a Produce request with acks=0 was denied");
         }

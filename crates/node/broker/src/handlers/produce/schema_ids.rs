@@ -95,7 +95,7 @@ pub(super) fn schemas_unavailable(
     why: &str,
     now: Now,
 ) -> ProduceError {
-    partition.record_retriable_rejection(&batch.bytes, now.wall);
+    partition.record_retriable_rejection(&batch.header, now.wall);
     let reason = format!("the topic validates schema IDs, but _schemas cannot be read: {why}").into();
     ProduceError::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
 }
