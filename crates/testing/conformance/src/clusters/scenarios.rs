@@ -190,7 +190,9 @@ fn play(
     }
     let configs = configs.join(",");
     let others = settings.iter().filter(|(name, _)| *name != "CONFIG").copied();
-    let settings = CLIENTS.into_iter().chain(others).chain([("CONFIG", &*configs)]).collect::<Vec<_>>();
+    let has_other_brokers = (0..3).any(|place| cluster.kind(place) != Kind::Milena);
+    let settings = CLIENTS.into_iter().chain(others).chain([("CONFIG", &*configs)]);
+    let settings = settings.chain(has_other_brokers.then_some(("AWAIT_LEADERS", "1"))).collect::<Vec<_>>();
     let file = cluster.client_file.as_ref().map(|file| file.display().to_string());
     let settings = settings.into_iter().chain(file.as_deref().map(|file| ("CLIENT_FILE", file))).collect::<Vec<_>>();
     let clients = Numbers::start_with(programs.class_path, &cluster.bootstrap(), &settings)?;

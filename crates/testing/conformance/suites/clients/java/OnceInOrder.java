@@ -8,7 +8,7 @@
 // read records again after a member was lost, but must not skip any.
 //
 // CONFIG has configs of the topic: `name=value,name=value`. CLIENT_FILE is a file with configs of the clients, such as
-// their login.
+// their login. With AWAIT_LEADERS, the producer starts once every partition has a leader.
 //
 // Orders on standard input: `pause` prints the longest time without an acknowledgement since the last such order, and the
 // longest time in which the group read nothing. Anything else ends the run.
@@ -74,7 +74,9 @@ public final class OnceInOrder {
             }
             admin.createTopics(List.of(new NewTopic(TOPIC, PARTITIONS, REPLICAS).configs(configs))).all().get();
         }
-        awaitLeaders();
+        if (System.getenv("AWAIT_LEADERS") != null) {
+            awaitLeaders();
+        }
         List<Thread> members = new ArrayList<>();
         for (int i = 0; i < MEMBERS; i++) {
             members.add(new Thread(OnceInOrder::readInGroup));
@@ -99,8 +101,8 @@ public final class OnceInOrder {
     }
 
     /**
-     * A broker that is still creating a partition rejects the first batch and may then accept the second, after which
-     * the first can never be written (KAFKA-15591).
+     * An Apache Kafka broker that is still creating a partition rejects the first batch and may then accept the second,
+     * after which the first can never be written (KAFKA-15591).
      */
     static void awaitLeaders() {
         var partitions = IntStream.range(0, PARTITIONS).mapToObj(index -> new TopicPartition(TOPIC, index)).toList();
