@@ -36,11 +36,9 @@ pub(crate) struct Follower {
 impl Follower {
     pub(crate) async fn new(user: &Arc<User>, query: &ast::Statement, from_beginning: bool) -> Result<Self, SqlError> {
         let state = &user.engine.state;
-        let (topic, limit) = match plan(user, state, query).await {
-            Ok(plan) => (followed(&plan)?, limit(&plan)?.0),
-            // The first record brings the columns.
-            Err(error @ SqlError::NoColumn { .. }) => (only_empty_topic(user, query).await?.ok_or(error)?, None),
-            Err(error) => return Err(error),
+        let (topic, limit) = match unless_empty(user, query, || plan(user, state, query)).await? {
+            Planned::Ready(plan) => (followed(&plan)?, limit(&plan)?.0),
+            Planned::AwaitsColumns(topic) => (topic, None),
         };
         let mut follower =
             Self { user: Arc::clone(user), query: query.clone(), topic, positions: BTreeMap::new(), limit };
@@ -112,15 +110,34 @@ impl Follower {
             Ok(plan.clone())
         };
         let (user, progress) = (&self.user, Arc::new(Progress::default()));
-        let answer = match Answer::of_query(user, &user.engine.state, &self.query, (&progress, Some(&round)), &adapt)
-            .await
-        {
-            Err(SqlError::NoColumn { .. }) if only_empty_topic(user, &self.query).await?.is_some() => return Ok(None),
-            answer => answer?,
-        };
+        let start = || Answer::of_query(user, &user.engine.state, &self.query, (&progress, Some(&round)), &adapt);
+        let Planned::Ready(answer) = unless_empty(user, &self.query, start).await? else { return Ok(None) };
         self.limit = found.into_inner().flatten();
         self.positions.extend(round.logs.iter().map(|log| (log.partition, log.offsets.end)));
         Ok(Some(answer))
+    }
+}
+
+enum Planned<T> {
+    Ready(T),
+    /// This topic is empty, and its first record will bring the columns.
+    AwaitsColumns((String, Uuid)),
+}
+
+/// Plans a query with `attempt`. An unknown column is only an error once the topic has records.
+async fn unless_empty<T, F: Future<Output = Result<T, SqlError>>>(
+    user: &Arc<User>,
+    query: &ast::Statement,
+    attempt: impl Fn() -> F,
+) -> Result<Planned<T>, SqlError> {
+    match attempt().await {
+        Err(SqlError::NoColumn { .. }) => {}
+        result => return result.map(Planned::Ready),
+    }
+    match only_empty_topic(user, query).await? {
+        Some(topic) => Ok(Planned::AwaitsColumns(topic)),
+        // The first record may have arrived since the attempt.
+        None => attempt().await.map(Planned::Ready),
     }
 }
 

@@ -66,6 +66,26 @@ def latest(site: Site) -> str:
     return "the same as a replay"
 
 
+def follow_first_records(site: Site) -> None:
+    """The record that brings a topic's columns may arrive at any point of the query's startup."""
+    start, producer, attempts = time.monotonic(), site.producer(linger_ms="0"), 30
+    site.answer("SELECT name FROM latest.users")
+    startup = time.monotonic() - start
+    for attempt in range(attempts):
+        topic = f"first{attempt}"
+        site.create(topic)
+        producer.list_topics(topic)
+        sql = f"SELECT n FROM {topic} LEFT JOIN latest.users u ON who = u.kafka_key LIMIT 1"
+        command = site.command("sql", "--follow", "--from-beginning", "-o", "json", sql)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, encoding="utf-8") as process:
+            try:
+                time.sleep(2 * startup * attempt / attempts)
+                send(producer, topic, [plain({"n": 1, "who": "u"})])
+                expect(topic, rows_of(process.communicate(timeout=LIMIT)[0]), [{"n": 1}])
+            finally:
+                process.kill()
+
+
 def follow(site: Site) -> str:
     site.create("clicks", 2)
     site.create("users")
@@ -90,6 +110,7 @@ def follow(site: Site) -> str:
         expect("the rest, and the exit code", (process.stdout.read(), process.wait(LIMIT)), ("", 0))
     for rest in ["count(*) FROM clicks", "n FROM clicks ORDER BY n", "n FROM clicks, users", "* FROM latest.users"]:
         site.refuses(f"SELECT {rest}", "--follow", "--follow")
+    follow_first_records(site)
 
     site.create("held")
     site.write("held", [plain({"n": 4}, None, 0, 1000)])
