@@ -12,12 +12,12 @@ use anyhow::{Context as _, Result, bail};
 use client::escape;
 use datafusion::arrow::array::RecordBatch;
 use options::Sql;
-use tools_common::{error::Usage, human, target::Target};
+use tools_common::{Error, error::Usage, human, target::Target};
 
 use crate::{
     output::{self, Printer},
     sql::{
-        self, Answer, Progress, SqlError, User,
+        self, Answer, Progress, SqlError, User, Warning,
         follow::Follower,
         isolated,
         statement::{self, Statement},
@@ -114,7 +114,7 @@ impl Shell<'_> {
     }
 
     async fn answer(&self, statement: &Statement) -> Result<()> {
-        let mut file = match statement {
+        let file = match statement {
             Statement::Copy { file, format, .. } => Some(output::File::create(file, format.as_deref())?),
             _ => None,
         };
@@ -124,10 +124,18 @@ impl Shell<'_> {
         if self.is_json || file.is_some() {
             answer = answer.with_unique_names()?;
         }
+        let written = self.write(&mut answer, file, &mut line).await;
+        let warnings = line.during(warnings_after(answer, &written)).await?;
+        drop(line);
+        warnings.iter().for_each(|warning| self.warn(&warning.text));
+        written
+    }
+
+    async fn write(&self, answer: &mut Answer, mut file: Option<output::File>, line: &mut ProgressLine) -> Result<()> {
         let (mut printer, mut out, mut rows) = (Printer::new(self.is_json), BufWriter::new(io::stdout()), 0);
         match &mut file {
             Some(file) => file.begin(&answer.schema())?,
-            None => printer.begin(&answer, &mut out).map_err(of_output)?,
+            None => printer.begin(answer, &mut out).map_err(of_output)?,
         }
         while let Some(batch) = line.during(answer.next()).await? {
             rows += batch.num_rows();
@@ -141,7 +149,7 @@ impl Shell<'_> {
             // The next rows may always be ready.
             tokio::task::yield_now().await;
         }
-        drop(line);
+        line.hide();
         match file.map(output::File::finish).transpose()? {
             Some(name) if self.is_json => writeln!(out, "{}", serde_json::json!({ "file": name, "rows": rows })),
             Some(name) => writeln!(out, "Wrote {} to {}", human::counted(rows as i64, "row"), escape::controls(&name)),
@@ -149,7 +157,6 @@ impl Shell<'_> {
         }
         .and_then(|()| out.flush())
         .map_err(of_output)?;
-        answer.warnings().into_iter().for_each(|warning| self.warn(&warning));
         Ok(())
     }
 
@@ -167,23 +174,39 @@ impl Shell<'_> {
                 answer = answer.with_unique_names()?;
             }
             let left = |rows| follower.limit.map_or(usize::MAX, |limit| limit - rows);
-            if answer.held().any(|batch| batch.num_rows() > 0) {
-                printer.begin_again(&answer, &mut out).map_err(of_output)?;
-            }
-            while left(rows) > 0
-                && let Some(batch) = answer.next().await?
-            {
-                let batch = batch.slice(0, batch.num_rows().min(left(rows)));
-                rows += batch.num_rows();
-                print(&mut printer, &batch, &mut out).await?;
-                out.flush().map_err(of_output)?;
-            }
-            let warnings = answer.warnings();
-            warnings.iter().filter(|warning| !warned.contains(*warning)).for_each(|warning| self.warn(warning));
+            let written = async {
+                if answer.held().any(|batch| batch.num_rows() > 0) {
+                    printer.begin_again(&answer, &mut out).map_err(of_output)?;
+                }
+                while left(rows) > 0
+                    && let Some(batch) = answer.next().await?
+                {
+                    let batch = batch.slice(0, batch.num_rows().min(left(rows)));
+                    rows += batch.num_rows();
+                    print(&mut printer, &batch, &mut out).await?;
+                    out.flush().map_err(of_output)?;
+                }
+                Ok(())
+            };
+            let written = written.await;
+            let warnings = warnings_after(answer, &written).await?;
+            warnings.iter().filter(|it| !warned.contains(*it)).for_each(|warning| self.warn(&warning.text));
             warned = warnings;
+            written?;
         }
         Ok(())
     }
+}
+
+/// A reader such as `head` closes the pipe once it has its rows, and the warnings apply to those too.
+async fn warnings_after(answer: Answer, written: &Result<()>) -> Result<Vec<Warning>, SqlError> {
+    if written.as_ref().is_err_and(|error| !Error::from_chain(error.as_ref()).is_broken_pipe()) {
+        return Ok(Vec::new());
+    }
+    let warnings = answer.warnings();
+    // This frees the memory of unfinished scans.
+    drop(answer);
+    warnings.await
 }
 
 async fn print(printer: &mut Printer, batch: &RecordBatch, out: &mut impl io::Write) -> io::Result<()> {

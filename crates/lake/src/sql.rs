@@ -50,7 +50,7 @@ pub(crate) use engine::{DATABASE, Engine};
 pub(crate) use error::SqlError;
 pub(crate) use names::named;
 pub(crate) use panics::isolated;
-pub(crate) use run::{Log, Progress, held_back, logs};
+pub(crate) use run::{Log, Progress, Warning, held_back, logs};
 pub(crate) use schemas::Access;
 pub(crate) use snapshot::Snapshot;
 pub(crate) use topics::{View, quoted, type_name};

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     output::values::Cells,
-    sql::{Answer, User, isolated},
+    sql::{Answer, User, Warning, isolated},
 };
 
 /// The text of all prepared statements of a connection. Each counts with at least a KiB.
@@ -56,7 +56,7 @@ pub(super) struct Rows {
     /// The types in which the values are sent.
     types: Vec<PgType>,
     rest: Option<RecordBatch>,
-    warned: Vec<String>,
+    warned: Vec<Warning>,
     rereads: Rereads,
 }
 
@@ -500,11 +500,15 @@ impl Session {
             }
             sent += len;
         }
-        // A client that wants only the first rows may never get to the end.
+        // A client that wants only the first rows may never get to the end. Counts are repeated only there.
+        let holds_counts = sent == rows_max && rows.warned.iter().any(|warning| warning.is_count);
         let warnings = rows.answer.warnings();
-        if rows.warned.is_empty() || sent < rows_max {
-            warnings.iter().filter(|it| !rows.warned.contains(it)).for_each(|warning| self.output.warn(warning));
-            rows.warned = warnings;
+        let warnings = if rows.answer.is_checked() { warnings.await? } else { self.guarded(warnings).await? };
+        for warning in warnings {
+            if !(rows.warned.contains(&warning) || warning.is_count && holds_counts) {
+                self.output.warn(&warning.text);
+                rows.warned.push(warning);
+            }
         }
         Ok(sent)
     }

@@ -29,7 +29,7 @@ use super::{
     DATABASE, Progress, SqlError, User, View, dialect, doubles,
     engine::BATCH_ROWS,
     envelopes, exact, named, names, quoted,
-    run::{Round, Run},
+    run::{Round, Run, Warning},
     statement::{Statement, only_reads},
     topics::Table,
     type_name,
@@ -41,15 +41,11 @@ use crate::rows::declared::Typing;
 const HELD_ROWS: usize = 10_000;
 const HELD_BYTES: usize = 4 << 20;
 
-/// Each is a clause, perhaps with a hint on a second line.
-pub(crate) type Warnings = Vec<String>;
-
 pub(crate) struct Answer {
     schema: SchemaRef,
     held: VecDeque<RecordBatch>,
     stream: SendableRecordBatchStream,
     run: Option<Arc<Run>>,
-    has_ended: bool,
     is_plan: bool,
 }
 
@@ -86,7 +82,7 @@ impl Answer {
     }
 
     pub(crate) fn of_stream(stream: SendableRecordBatchStream) -> Self {
-        Self { schema: stream.schema(), held: VecDeque::new(), stream, run: None, has_ended: false, is_plan: false }
+        Self { schema: stream.schema(), held: VecDeque::new(), stream, run: None, is_plan: false }
     }
 
     /// `adapt` gets each plan before it runs.
@@ -220,9 +216,6 @@ impl Answer {
     }
 
     async fn read(&mut self) -> Result<Option<RecordBatch>, SqlError> {
-        if self.has_ended {
-            return Ok(None);
-        }
         let size = self.run.as_ref().map_or(usize::MAX, |run| run.user.engine.limits.memory);
         let next = tokio::select! {
             next = self.stream.next() => next,
@@ -235,16 +228,32 @@ impl Answer {
             Ok(RecordBatch::try_new_with_options(self.schema(), columns, &options)?)
         });
         let batch = batch.transpose();
-        self.has_ended = matches!(batch, Ok(None));
+        if matches!(batch, Ok(None)) {
+            // This stops the scans that a `LIMIT` has left running.
+            self.stream = Box::pin(EmptyRecordBatchStream::new(self.schema()));
+        }
         if let (Err(SqlError::Narrow { topic, widening }), Some(run)) = (&batch, &self.run) {
             run.user.widen(topic, widening);
         }
         batch
     }
 
-    /// What the rows so far do not show.
-    pub(crate) fn warnings(&self) -> Warnings {
-        self.run.as_ref().map(|run| run.warnings()).unwrap_or_default()
+    /// Whether [`Self::warnings`] has nothing to read.
+    pub(crate) fn is_checked(&self) -> bool {
+        self.run.as_ref().is_none_or(|run| run.is_checked())
+    }
+
+    /// The warnings for the rows so far. Finding them may take as long as reading the rest of a Debezium topic.
+    pub(crate) fn warnings(&self) -> impl Future<Output = Result<Vec<Warning>, SqlError>> + use<> {
+        let run = self.run.clone();
+        async move {
+            let Some(run) = run else { return Ok(Vec::new()) };
+            tokio::select! {
+                biased;
+                warnings = run.warnings() => warnings,
+                () = super::memory::exceeded(run.user.engine.limits.memory) => Err(SqlError::Memory),
+            }
+        }
     }
 }
 

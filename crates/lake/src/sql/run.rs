@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
 use tools_common::human::counted;
 
-use super::{Snapshot, SqlError, User, latest::Audit, stored::Stored};
+use super::{Snapshot, SqlError, User, latest::AuditedScan, stored::Stored};
 use crate::{
     rows::declared::Typing,
     table::{Offsets, Table},
@@ -112,12 +112,24 @@ impl Misfits {
     }
 }
 
+/// Something about a result that its rows do not show.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Warning {
+    /// A clause, perhaps with a hint on a second line.
+    pub(crate) text: String,
+    /// Whether the text has a count, which may grow while more rows are read.
+    pub(crate) is_count: bool,
+}
+
 /// The ranges of new records that one round of `--follow` reads.
 #[derive(Clone, Debug)]
 pub(super) struct Round {
     pub(super) topic: (String, Uuid),
     pub(super) logs: Vec<Log>,
 }
+
+/// The end of each range, by its partition and start. A log that is read several times must count only once.
+type MissedRanges = BTreeMap<(i32, i64), i64>;
 
 #[derive(Debug)]
 pub(super) struct Run {
@@ -137,14 +149,14 @@ pub(super) struct Run {
     pub(super) tables: tokio::sync::Mutex<BTreeMap<String, Option<Arc<Stored>>>>,
     /// By topic, and by scan.
     misfits: Mutex<BTreeMap<(String, usize), Option<Misfits>>>,
-    missed: Mutex<BTreeMap<String, i64>>,
+    missed: Mutex<BTreeMap<String, MissedRanges>>,
     notes: Mutex<BTreeSet<String>>,
-    audits: Mutex<Vec<Arc<Audit>>>,
+    scans: Mutex<Vec<Arc<AuditedScan>>>,
 }
 
 impl Run {
     pub(super) fn new(user: Arc<User>, progress: Arc<Progress>) -> Self {
-        let (logs, tables, misfits, missed, notes, audits) = Default::default();
+        let (logs, tables, misfits, missed, notes, scans) = Default::default();
         let rows_per_batch = tokio::sync::watch::Sender::new(usize::MAX);
         Self {
             typing: user.engine.typing,
@@ -159,7 +171,7 @@ impl Run {
             misfits,
             missed,
             notes,
-            audits,
+            scans,
         }
     }
 
@@ -189,8 +201,8 @@ impl Run {
         self.notes.lock().extend(warning);
     }
 
-    pub(super) fn add_audit(&self, audit: Arc<Audit>) {
-        self.audits.lock().push(audit);
+    pub(super) fn add_scan(&self, scan: AuditedScan) {
+        self.scans.lock().push(Arc::new(scan));
     }
 
     /// `scan` tells the scans of one topic apart.
@@ -198,33 +210,48 @@ impl Run {
         Misfits::add(self.misfits.lock().entry((topic.to_owned(), scan)).or_default(), misfits);
     }
 
-    pub(super) fn add_missed(&self, topic: &str, offsets: &Range<Offset>) {
+    pub(super) fn add_missed(&self, topic: &str, partition: i32, offsets: &Range<Offset>) {
         if !offsets.is_empty() {
-            *self.missed.lock().entry(topic.to_owned()).or_default() += offsets.end.0 - offsets.start.0;
+            let mut missed = self.missed.lock();
+            let end = missed.entry(topic.to_owned()).or_default().entry((partition, offsets.start.0)).or_default();
+            *end = offsets.end.0.max(*end);
         }
     }
 
-    /// Each is a clause, perhaps with a hint on a second line.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.notes.lock().clone();
-        warnings.extend(self.audits.lock().iter().flat_map(|audit| audit.warnings()));
+    pub(super) fn is_checked(&self) -> bool {
+        self.scans.lock().iter().all(|scan| scan.is_checked())
+    }
+
+    pub(super) async fn warnings(self: &Arc<Self>) -> Result<Vec<Warning>, SqlError> {
+        let (scans, mut texts) = (self.scans.lock().clone(), Vec::new());
+        for scan in scans {
+            texts.extend(scan.warnings(self).await?);
+        }
+        texts.extend(self.notes.lock().iter().cloned());
+        let counts = self.counts().into_iter().map(|text| Warning { text, is_count: true });
+        let all = texts.into_iter().map(|text| Warning { text, is_count: false }).chain(counts);
+        Ok(all.collect::<BTreeSet<_>>().into_iter().collect())
+    }
+
+    fn counts(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
         for ((topic, _), misfits) in &*self.misfits.lock() {
             let Some(Misfits { first: (partition, offset, why), count }) = misfits else { continue };
-            warnings.insert(format!(
+            warnings.push(format!(
                 "{} of topic '{topic}' did not fit the columns that the query uses. The first is offset {offset} of \
                  partition {partition}: {why}\nValues that do not fit are null, rounded or omitted. See kafka_error \
                  for the reason and kafka_value for the original value.",
                 counted(*count, "record"),
             ));
         }
-        for (topic, count) in &*self.missed.lock() {
-            let count = counted(*count, "offset");
-            warnings.insert(format!(
+        for (topic, ranges) in &*self.missed.lock() {
+            let count = counted(ranges.iter().map(|((_, start), end)| end - start).sum(), "offset");
+            warnings.push(format!(
                 "the result is missing {count} of topic '{topic}', deleted before the query reached \
                  that part of the log"
             ));
         }
-        warnings.into_iter().collect()
+        warnings
     }
 }
 

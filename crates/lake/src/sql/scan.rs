@@ -252,7 +252,7 @@ async fn read(cluster: &Cluster, pieces: &[Piece], out: &mut Output) -> Result<(
         let mut reader =
             RangeReader::new(cluster, source.partition(*partition), range, run.user.engine.limits.fetch_bytes);
         while let Some(chunk) = reader.next().await.map_err(failed)? {
-            run.add_missed(&source.topic.name, &chunk.missed);
+            run.add_missed(&source.topic.name, *partition, &chunk.missed);
             for batch in chunk.batches().map_err(failed)? {
                 let batch = batch.map_err(failed)?;
                 for record in batch.records(chunk.offsets.clone()) {

@@ -259,6 +259,7 @@ impl Stored {
         let next = resumed.offset;
         source.run.add_missed(
             &source.topic.name,
+            partition,
             &(Offset(next.0.max(wanted.start))..Offset(offsets.start.0.min(wanted.end))),
         );
         Ok(Log { partition, offsets: next.clamp(offsets.start, offsets.end)..offsets.end })

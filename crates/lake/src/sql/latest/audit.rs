@@ -16,7 +16,7 @@ use crate::{
 
 /// Collects what the threads of one scan find. Only when they have finished does it know which rows are stale.
 #[derive(Debug)]
-pub(in crate::sql) struct Audit {
+pub(super) struct Audit {
     topic: String,
     partitions: usize,
     mode: Mode,
@@ -31,7 +31,7 @@ struct Findings {
     tracker: Tracker,
     /// The row with the lowest offset in each partition, and under `None` whether a row is from an earlier topic.
     oldest: BTreeMap<Option<i32>, Option<Position>>,
-    /// The partitions in which only the remaining passes can show whether a snapshot repeats a key.
+    /// The partitions whose change events may still show that a row is stale.
     unchecked: BTreeSet<i32>,
 }
 
@@ -39,8 +39,9 @@ impl Audit {
     pub(super) fn new(source: &Source) -> Result<Self, SqlError> {
         let table = source.stored.clone().filter(|stored| stored.columns.mode().is_keyed());
         let start = table.as_ref().map(|it| it.table.tracker(&it.offsets)).transpose()?.unwrap_or_default();
-        let findings =
-            Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new(), unchecked: BTreeSet::new() });
+        let with_events = source.topic.partitions.iter().filter(|_| source.layout.mode == Mode::Debezium);
+        let unchecked = with_events.map(|partition| partition.index).collect();
+        let findings = Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new(), unchecked });
         let (topic, partitions) = (source.topic.name.clone(), source.topic.partitions.len());
         Ok(Self { topic, partitions, mode: source.layout.mode, table, start, findings })
     }
@@ -57,9 +58,12 @@ impl Audit {
         merged.assume_repeated_keys(&self.start, partition);
     }
 
-    pub(super) fn set_keys_unchecked(&self, partition: i32, is_unchecked: bool) {
-        let unchecked = &mut self.findings.lock().unchecked;
-        _ = if is_unchecked { unchecked.insert(partition) } else { unchecked.remove(&partition) };
+    pub(super) fn set_checked(&self, partition: i32) {
+        self.findings.lock().unchecked.remove(&partition);
+    }
+
+    pub(super) fn unchecked(&self) -> Vec<i32> {
+        self.findings.lock().unchecked.iter().copied().collect()
     }
 
     /// The log starts at this offset, and no table has its earlier records.
@@ -68,7 +72,8 @@ impl Audit {
         self.findings.lock().tracker.mark(Cause::IncompleteTopic, at);
     }
 
-    /// Whether the table's rows have to be passed to [`Self::add_rows`]. A keyed table has checked its own.
+    /// Whether the table's rows have to be passed to [`Self::add_rows`]. A keyed table has checked its own against
+    /// the events that it has synced, so for such a table, all partitions must be checked first.
     pub(super) fn needs_table_rows(&self) -> bool {
         self.mode == Mode::Debezium && (self.table.is_none() || self.findings.lock().tracker.doubts_earlier_rows())
     }
@@ -84,20 +89,11 @@ impl Audit {
         }
     }
 
-    pub(in crate::sql) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.problems();
-        if warnings.is_empty() && !self.findings.lock().unchecked.is_empty() {
-            warnings.push(format!(
-                "the result for topic '{}' may have outdated or deleted rows: the query ended before it had checked \
-                 all keys for a second Debezium snapshot\nRun it without LIMIT, or sync the topic with --mode debezium \
-                 and query with --warehouse.",
-                self.topic
-            ));
-        }
-        warnings
+    pub(super) fn has_rows(&self) -> bool {
+        !self.findings.lock().oldest.is_empty()
     }
 
-    fn problems(&self) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let mut findings = self.findings.lock();
         let mut drift = findings.tracker.settle().clone();
         let boundary = drift.boundary();

@@ -18,10 +18,12 @@ use datafusion::{
 use registry::codec::Part;
 
 use super::{
-    Coverage, Share,
+    Share,
     map::Hashes,
     nulls,
+    reader::Pass,
     superseded::{ChangedKeys, KeyHash, LastRows, Overlap, Place, StoredKeys, Superseded, bare_record, sighting},
+    unread,
 };
 use crate::{
     rows::{
@@ -34,7 +36,7 @@ use crate::{
         SqlError,
         deleted::is_deleted,
         evolved::FileReader,
-        run::{Log, Run},
+        run::Run,
         scan::{Output, Source},
         stored::{self, Projection, Stored, Tables},
     },
@@ -167,17 +169,14 @@ impl<'a> TableRows<'a> {
         Ok(())
     }
 
-    /// One pass has read the log of this partition.
-    pub(super) fn cover(&mut self, log: &Log, coverage: Coverage) {
+    /// Takes what a pass has shown about its log.
+    pub(super) fn cover(&mut self, Pass { log, coverage, is_truncated, .. }: &Pass<'_>) {
         if !self.files.stored.columns.mode().is_keyed() {
             self.overlap.add(log.partition, log.offsets.start.0.max(coverage.missed_until));
             self.has_log_gaps |= coverage.has_gaps;
         }
-    }
-
-    /// The log has a truncate event, which is newer than any row that only the table has.
-    pub(super) fn truncate(&mut self) {
-        self.is_truncated = true;
+        // A truncate event in the log is newer than any row that only the table has.
+        self.is_truncated |= is_truncated;
     }
 
     /// The log has a change of this key, so its row in the table is not current.
@@ -218,6 +217,9 @@ impl<'a> TableRows<'a> {
         let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
         let mut scan = self.scan(&columns.layout, &names)?;
         let has_current_rows = |file: usize| self.superseded.count(file) < self.files.parts[file].file.rows;
+        if mode.is_keyed() {
+            unread::check(&self.source, self.share).await?;
+        }
         let is_audited = self.share.audit.needs_table_rows();
         while !out.is_done()
             && let Some((batch, first)) = scan.next(has_current_rows).await?

@@ -9,9 +9,12 @@ use crate::sql::SqlError;
 fn only_a_retry_warns() {
     assert_no_failures(async |tables| {
         let database = Database::new(tables, 2, Dialect::Milena);
-        let warnings = database.answer("SELECT id % 0.0 FROM orders").await.warnings();
-        assert!(matches!(&warnings[..], [only] if only.contains("exact decimals: division by zero")), "{warnings:?}");
-        assert_eq!(database.answer("SELECT id % 0.5 FROM orders").await.warnings(), [""; 0]);
+        let warnings = database.answer("SELECT id % 0.0 FROM orders").await.warnings().await.unwrap();
+        assert!(
+            matches!(&warnings[..], [only] if only.text.contains("exact decimals: division by zero")),
+            "{warnings:?}"
+        );
+        assert_eq!(database.answer("SELECT id % 0.5 FROM orders").await.warnings().await.unwrap(), []);
         Vec::new()
     });
 }

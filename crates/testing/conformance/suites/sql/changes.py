@@ -1,11 +1,12 @@
 """The schemas `latest` and `debezium` show the current rows, from the log alone and together with tables."""
 
 import json
+import subprocess
 from typing import Any
 
 import psycopg
 
-from programs import Record, Site, expect, expect_in, plain
+from programs import LIMIT, Record, Site, expect, expect_in, plain
 
 UNAVAILABLE = "__debezium_unavailable_value"
 
@@ -109,6 +110,70 @@ def stale_rows(site: Site) -> None:
     expect_in("a renamed key", "the key's columns changed", names(site, "debezium.renamed")[1])
 
 
+def change(operation: str, key: int, partition: int = 0, snapshot: str = "false", key_column: str = "id") -> Record:
+    value = {"op": operation, "after": {"id": key}, "source": {"snapshot": snapshot, "lsn": 1}}
+    return plain(value, json.dumps({key_column: key}), partition)
+
+
+def skipped_partitions(site: Site) -> None:
+    """Only the last partition shows that the rows of the first are stale, and no query needs the last for its rows."""
+    evidence = {
+        "the key's columns changed": [change("c", 9, 2, key_column="number")],
+        "not in the latest": [change("r", 8, 2, "first"), change("r", 9, 2, "last")],
+        "has a row in partitions 0 and 2": [change("u", 0, 2), change("u", 1, 2)],
+    }
+    table = ("--warehouse", "skipped")
+    for number, (warning, events) in enumerate(evidence.items()):
+        topic = f"skipped{number}"
+        site.create(topic, 3)
+        site.write(topic, [change("c", 0)])
+        site.run("table", "sync", "--once", topic, "--mode", "debezium", *table)
+        site.write(topic, [change("c", 1)])
+        queries = [f"SELECT id FROM debezium.{topic} {rest}" for rest in ["LIMIT 1", "WHERE kafka_partition = 0"]]
+        for place in [(), table]:
+            expect(f"before {warning}", [len(rows) for rows in site.results(queries, *place)], [1, 2])
+        site.write(topic, events)
+        for place in [(), table]:
+            for query in queries:
+                expect_in(f"{query} {place}", warning, site.answer(query, *place)[1])
+
+    site.create("synced", 2)
+    site.write("synced", [change("c", 0)])
+    site.run("table", "sync", "--once", "synced", "--mode", "debezium", *table)
+    site.write("synced", [change("c", 1, 1, key_column="number")])
+    query = "SELECT id FROM debezium.synced WHERE kafka_partition = 0"
+    expect_in("a row of the table", "the key's columns changed", site.answer(query, *table)[1])
+    site.run("table", "sync", "--once", "synced", "--warehouse", "appended")
+    site.run("topic", "trim", "synced", "--partition", "1", "--all", "--yes")
+    expect_in("an append table", "may be stale", site.answer(query, "--warehouse", "appended")[1])
+    site.write("synced", [plain({"op": "t"}, partition=1)])
+    site.refuses(query, "cannot apply the truncate event")
+
+
+def abandoned_results(site: Site) -> None:
+    """The client stops reading in the first partition, which has more rows than an answer and its queues hold."""
+    site.create("abandoned", 3)
+    wide = (plain({"op": "c", "after": {"id": key, "text": "a" * 8000}}, f'{{"id":{key}}}') for key in range(5000))
+    site.write("abandoned", wide, compression_type="lz4")
+    site.write("abandoned", [change("c", 0, 2, key_column="number")])
+    query, warning = "SELECT text FROM debezium.abandoned", "the key's columns changed"
+    # This limits the scan to two threads, so the first thread also has the last partition.
+    memory = ("--memory", "256MiB")
+    notices: list[str] = []
+    with site.server(*memory) as port, psycopg.connect(f"postgresql://a@127.0.0.1:{port}/milena") as server:
+        server.add_notice_handler(lambda notice: notices.append(notice.message_primary or ""))
+        with server.cursor("first_rows") as cursor:
+            expect("a cursor's first rows", len(cursor.execute(query).fetchmany(2)), 2)
+    expect_in("a cursor's warnings", warning, "\n".join(notices))
+
+    command = site.command("sql", query, *memory)
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        assert process.stdout
+        process.stdout.readline()
+        process.stdout.close()
+        expect_in("a closed pipe", warning, process.communicate(timeout=LIMIT)[1].decode())
+
+
 def released_queries(site: Site) -> None:
     """Earlier releases kept Connect's envelope, and ignored the formats of JSON Schema."""
     site.create("wrapped")
@@ -129,6 +194,8 @@ def released_queries(site: Site) -> None:
 def current_rows(site: Site) -> str:
     from_the_log(site)
     stale_rows(site)
+    skipped_partitions(site)
+    abandoned_results(site)
     released_queries(site)
     with_tables(site)
     return "from the log, an append table and keyed tables"
