@@ -114,7 +114,7 @@ impl Shell<'_> {
     }
 
     async fn answer(&self, statement: &Statement) -> Result<()> {
-        let file = match statement {
+        let mut file = match statement {
             Statement::Copy { file, format, .. } => Some(output::File::create(file, format.as_deref())?),
             _ => None,
         };
@@ -124,14 +124,27 @@ impl Shell<'_> {
         if self.is_json || file.is_some() {
             answer = answer.with_unique_names()?;
         }
-        let written = self.write(&mut answer, file, &mut line).await;
+        let written = self.write(&mut answer, file.as_mut(), &mut line).await;
         let warnings = line.during(warnings_after(answer, &written)).await?;
         drop(line);
         warnings.iter().for_each(|warning| self.warn(&warning.text));
-        written
+        let rows = written?;
+        // This comes last, because it replaces an older file.
+        let Some(name) = file.map(output::File::finish).transpose()? else { return Ok(()) };
+        let summary = match self.is_json {
+            true => serde_json::json!({ "file": name, "rows": rows }).to_string(),
+            false => format!("Wrote {} to {}", human::counted(rows as i64, "row"), escape::controls(&name)),
+        };
+        Ok(writeln!(io::stdout(), "{summary}").map_err(of_output)?)
     }
 
-    async fn write(&self, answer: &mut Answer, mut file: Option<output::File>, line: &mut ProgressLine) -> Result<()> {
+    /// Returns the number of rows.
+    async fn write(
+        &self,
+        answer: &mut Answer,
+        mut file: Option<&mut output::File>,
+        line: &mut ProgressLine,
+    ) -> Result<usize> {
         let (mut printer, mut out, mut rows) = (Printer::new(self.is_json), BufWriter::new(io::stdout()), 0);
         match &mut file {
             Some(file) => file.begin(&answer.schema())?,
@@ -149,15 +162,8 @@ impl Shell<'_> {
             // The next rows may always be ready.
             tokio::task::yield_now().await;
         }
-        line.hide();
-        match file.map(output::File::finish).transpose()? {
-            Some(name) if self.is_json => writeln!(out, "{}", serde_json::json!({ "file": name, "rows": rows })),
-            Some(name) => writeln!(out, "Wrote {} to {}", human::counted(rows as i64, "row"), escape::controls(&name)),
-            None => Ok(()),
-        }
-        .and_then(|()| out.flush())
-        .map_err(of_output)?;
-        Ok(())
+        out.flush().map_err(of_output)?;
+        Ok(rows)
     }
 
     fn warn(&self, warning: &str) {
@@ -199,7 +205,7 @@ impl Shell<'_> {
 }
 
 /// A reader such as `head` closes the pipe once it has its rows, and the warnings apply to those too.
-async fn warnings_after(answer: Answer, written: &Result<()>) -> Result<Vec<Warning>, SqlError> {
+async fn warnings_after<T>(answer: Answer, written: &Result<T>) -> Result<Vec<Warning>, SqlError> {
     if written.as_ref().is_err_and(|error| !Error::from_chain(error.as_ref()).is_broken_pipe()) {
         return Ok(Vec::new());
     }

@@ -250,7 +250,7 @@ impl Answer {
             let Some(run) = run else { return Ok(Vec::new()) };
             tokio::select! {
                 biased;
-                warnings = run.warnings() => warnings,
+                warnings = run.warnings() => Ok(warnings),
                 () = super::memory::exceeded(run.user.engine.limits.memory) => Err(SqlError::Memory),
             }
         }

@@ -222,15 +222,15 @@ impl Run {
         self.scans.lock().iter().all(|scan| scan.is_checked())
     }
 
-    pub(super) async fn warnings(self: &Arc<Self>) -> Result<Vec<Warning>, SqlError> {
+    pub(super) async fn warnings(self: &Arc<Self>) -> Vec<Warning> {
         let (scans, mut texts) = (self.scans.lock().clone(), Vec::new());
         for scan in scans {
-            texts.extend(scan.warnings(self).await?);
+            texts.extend(scan.warnings(self).await);
         }
         texts.extend(self.notes.lock().iter().cloned());
         let counts = self.counts().into_iter().map(|text| Warning { text, is_count: true });
         let all = texts.into_iter().map(|text| Warning { text, is_count: false }).chain(counts);
-        Ok(all.collect::<BTreeSet<_>>().into_iter().collect())
+        all.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn counts(&self) -> Vec<String> {

@@ -218,7 +218,7 @@ impl<'a> TableRows<'a> {
         let mut scan = self.scan(&columns.layout, &names)?;
         let has_current_rows = |file: usize| self.superseded.count(file) < self.files.parts[file].file.rows;
         if mode.is_keyed() {
-            unread::check(&self.source, self.share).await?;
+            unread::check(&self.source, self.share).await;
         }
         let is_audited = self.share.audit.needs_table_rows();
         while !out.is_done()

@@ -49,7 +49,7 @@ impl AuditedScan {
     }
 
     /// The warnings for the rows that the scan has returned so far.
-    pub(in crate::sql) async fn warnings(&self, run: &Arc<Run>) -> Result<Vec<String>, SqlError> {
+    pub(in crate::sql) async fn warnings(&self, run: &Arc<Run>) -> Vec<String> {
         let share = self.share.lock().clone();
         if let Some(share) = share.filter(|_| !self.is_checked()) {
             let source = Source {
@@ -60,21 +60,33 @@ impl AuditedScan {
                 access: self.access,
                 stored: self.stored.clone(),
             };
-            check(&Arc::new(source), &share).await?;
+            check(&Arc::new(source), &share).await;
         }
         self.share.lock().take_if(|_| self.audit.unchecked().is_empty());
-        Ok(self.audit.warnings())
+        self.audit.warnings()
     }
 }
 
 /// Reads the partitions that the audit of a scan has not checked. `scan` is any of its shares.
-pub(super) async fn check(source: &Arc<Source>, scan: &Share) -> Result<(), SqlError> {
-    let (unchecked, user) = (scan.audit.unchecked(), &source.run.user);
-    if unchecked.is_empty() {
-        return Ok(());
+///
+/// The query does not need them for its rows, so a failure, such as an offline partition, is only a warning.
+pub(super) async fn check(source: &Arc<Source>, scan: &Share) {
+    let unchecked = scan.audit.unchecked();
+    if !unchecked.is_empty()
+        && let Err(error) = read_partitions(source, scan, &unchecked).await
+    {
+        source.run.note(Some(format!(
+            "the result for topic '{}' may be stale, because the skipped partitions could not be checked: {error}",
+            source.topic.name
+        )));
+        unchecked.into_iter().for_each(|partition| scan.audit.set_checked(partition));
     }
+}
+
+async fn read_partitions(source: &Arc<Source>, scan: &Share, partitions: &[i32]) -> Result<(), SqlError> {
+    let user = &source.run.user;
     let lease = user.lease().await?;
-    let logs = source.run.logs(&lease.cluster, &source.topic.name, &unchecked).await?;
+    let logs = source.run.logs(&lease.cluster, &source.topic.name, partitions).await?;
     let (mut with_table, without_table) = logs.into_iter().partition::<Vec<_>, _>(|log| follows_table(source, log));
     skip_synced(&lease.cluster, source, &mut with_table).await?;
     lease.end();
@@ -93,7 +105,7 @@ pub(super) async fn check(source: &Arc<Source>, scan: &Share) -> Result<(), SqlE
         let check_share = |worker| {
             let logs = logs.iter().skip(worker).step_by(workers).cloned().collect();
             let share = Share { logs, files: None, bytes_max: limits.map_bytes / workers, ..scan.clone() };
-            let task = SpawnedTask::spawn(read(Arc::clone(source), share));
+            let task = SpawnedTask::spawn(read_share(Arc::clone(source), share));
             async { task.join_unwind().await.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))? }
         };
         try_join_all((0..workers).map(check_share)).await?;
@@ -101,7 +113,7 @@ pub(super) async fn check(source: &Arc<Source>, scan: &Share) -> Result<(), SqlE
     Ok(())
 }
 
-async fn read(source: Arc<Source>, share: Share) -> Result<(), SqlError> {
+async fn read_share(source: Arc<Source>, share: Share) -> Result<(), SqlError> {
     let (user, mut decoder, mut text) = (&source.run.user, source.decoder.clone(), String::new());
     let buffers = user.engine.reservation("scan");
     buffers.grow(2 * user.engine.limits.fetch_bytes);

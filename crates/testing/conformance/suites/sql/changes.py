@@ -147,7 +147,8 @@ def skipped_partitions(site: Site) -> None:
     site.run("topic", "trim", "synced", "--partition", "1", "--all", "--yes")
     expect_in("an append table", "may be stale", site.answer(query, "--warehouse", "appended")[1])
     site.write("synced", [plain({"op": "t"}, partition=1)])
-    site.refuses(query, "cannot apply the truncate event")
+    rows, warnings = site.answer(query)
+    expect(f"a failed check: {warnings}", (rows, "cannot apply the truncate event" in warnings), ([{"id": 0}], True))
 
 
 def abandoned_results(site: Site) -> None:
