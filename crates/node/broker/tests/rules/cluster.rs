@@ -5,13 +5,11 @@
 
 mod network;
 mod source;
+mod workers;
 
 use std::{path::Path, sync::Arc};
 
-use broker::{
-    node::Node,
-    work::{LIST, Step, Worker},
-};
+use broker::node::Node;
 use metadata::{
     MetadataRecord, MetadataVersion,
     config::{
@@ -22,13 +20,14 @@ use metadata::{
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{BrokerId, Monotonic, Now, Offset, Timestamp},
+    types::{BrokerId, Now, Timestamp},
 };
 use quorum::{Formatter, InitialVoters};
 use storage::disk::{Disk, FaultDisk, MountedDisk};
 
 pub(crate) use network::Asked;
 use network::{Call, Unread};
+use workers::Workers;
 
 use crate::requests::{CLUSTER, START, Settings, config};
 
@@ -49,15 +48,7 @@ pub(crate) struct Member {
 
 struct Running {
     node: Arc<Node>,
-    /// The workers of each entry in [`LIST`].
-    workers_changed: Vec<Vec<Hand>>,
-    /// Whether the node was up when its workers were last counted, and what metadata it had.
-    counted: Option<(bool, Offset)>,
-}
-
-struct Hand {
-    worker: Box<dyn Worker>,
-    wants: Step,
+    workers: Workers,
 }
 
 /// See the [module](self).
@@ -242,8 +233,7 @@ impl Cluster {
         let own = Arc::new(member.disk.clone());
         let disk = Arc::new(MountedDisk::new(own, Path::new("/archive"), archive));
         let node = Arc::new(Node::open(member.config.clone(), disk, seed, self.now)?);
-        member.running =
-            Some(Running { workers_changed: LIST.iter().map(|_| Vec::new()).collect(), counted: None, node });
+        member.running = Some(Running { node, workers: Workers::default() });
         Ok(())
     }
 
@@ -271,8 +261,8 @@ impl Cluster {
     pub(crate) fn stop(&mut self, at: usize) -> u64 {
         let asked_at = self.now.mono;
         self.until("it may leave", |cluster| cluster.node(at).leave(cluster.now));
-        let Running { node, mut workers_changed, .. } = self.members[at].running.take().expect("it runs");
-        workers_changed.iter_mut().flatten().for_each(|hand| hand.worker.leave(&node, self.now));
+        let Running { node, workers } = self.members[at].running.take().expect("it runs");
+        workers.leave(&node, self.now);
         node.close(self.now).expect("a clean stop");
         self.forget(at);
         self.now.mono.since(asked_at).as_millis() as u64
@@ -363,46 +353,15 @@ impl Cluster {
         let members = self.members.iter_mut().enumerate().filter(|(at, _)| !self.paused.contains(at));
         for (running, ahead_ms) in members.filter_map(|(_, member)| Some((member.running.as_mut()?, member.ahead_ms))) {
             let now = Now { wall: Timestamp(self.now.wall.0 + ahead_ms), ..self.now };
-            let node = Arc::clone(&running.node);
-            let state = Some((node.is_up(), node.metadata_offset()));
-            let is_news = std::mem::replace(&mut running.counted, state) != state;
-            for (work, crew) in LIST.iter().zip(&mut running.workers_changed) {
-                if is_news {
-                    let new = |index| Hand { worker: (work.new)(index), wants: Step::Again };
-                    crew.extend((crew.len()..work.workers(&node)).map(new));
-                }
-                if self.blocked == Some((node.broker_id, work.name))
-                    || self.only_raft == Some(node.broker_id) && work.name != "raft"
-                {
-                    continue;
-                }
-                let (mut previous, mut has_rung) = (None, false);
-                for (index, hand) in crew.iter_mut().enumerate() {
-                    let notify = (work.notify)(&node, index);
-                    if previous.replace(notify).is_none_or(|previous| !std::ptr::eq(previous, notify)) {
-                        has_rung = notify.take();
-                    }
-                    if has_rung || hand.is_due(self.now.mono) {
-                        hand.wants = hand.worker.step(&node, now, &mut |_, _, _| true);
-                        is_any |= hand.wants == Step::Again;
-                    }
-                }
-            }
+            let Running { node, workers } = running;
+            let blocked = self.blocked.filter(|(id, _)| *id == node.broker_id).map(|(_, name)| name);
+            let is_only_raft = self.only_raft == Some(node.broker_id);
+            is_any |= workers.step(node, now, |name| blocked != Some(name) && (!is_only_raft || name == "raft"));
             if self.may_stop != Some(node.broker_id) {
                 assert_eq!(node.trouble(), None, "{node:?}");
             }
         }
         is_any
-    }
-}
-
-impl Hand {
-    fn is_due(&self, now: Monotonic) -> bool {
-        match self.wants {
-            Step::Again => true,
-            Step::SleepUntil(until) => until <= now,
-            Step::Idle | Step::Done => false,
-        }
     }
 }
 
