@@ -51,7 +51,9 @@ pub const UV: Dependency = Dependency::new("uv", Source::Pip("uv==0.14.1"));
 pub const SHELLCHECK: Dependency = Dependency::new("shellcheck", Source::Program { package: "shellcheck" });
 pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
 
-pub const CHROMIUM: Dependency = Dependency::new("chromium", Source::Program { package: "chromium" });
+/// The same engine as the desktop browser, without the user interface that it would run for every page.
+pub const CHROMIUM: Dependency =
+    Dependency::new("chromium-headless-shell", Source::Program { package: "chromium-headless-shell" });
 pub const PLAYWRIGHT: Dependency =
     Dependency::new("console", Source::Npm("playwright-core@1.66.1 axe-core@4.14.2 oidc-provider@9.17.0"));
 
@@ -294,13 +296,17 @@ fn run(command: &mut Command) -> Result<()> {
     process::run(command, "", INSTALL_TIMEOUT)?.success().context(program).map(drop)
 }
 
-/// Creates a virtual environment, and returns a command that runs `action` with its pip.
+/// Creates a virtual environment, and returns a command that runs pip's `action` for it.
 fn new_pip(folder: &Path, action: &str) -> Result<Command> {
     let has_venv = process::succeeds("python3", &["-c", "import venv, ensurepip"]);
     ensure!(has_venv, Skip::Missing("Python 3 with venv (Debian package python3-venv)".to_owned()));
-    run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
-    let mut pip = Command::new(folder.join("bin/pip"));
-    pip.args([action, "-q", "--disable-pip-version-check"]);
+    // Installing pip takes longer than most of the packages, so all environments share one.
+    let version = process::run(Command::new("python3").arg("--version"), "", INSTALL_TIMEOUT)?.success()?;
+    let shared =
+        cache::folder("pip", &version, |folder| run(Command::new("python3").args(["-m", "venv"]).arg(folder)))?;
+    run(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(folder))?;
+    let mut pip = Command::new(shared.join("bin/pip"));
+    pip.arg("--python").arg(folder).args([action, "-q", "--disable-pip-version-check"]);
     Ok(pip)
 }
 
@@ -361,11 +367,22 @@ pub(crate) fn class_path(name: &str, artifacts: &str) -> Result<PathBuf> {
     Ok(folder.join("classpath.txt"))
 }
 
+/// A `go` command that compiles without optimization, in about half the time. Commands only share compiled packages if
+/// they have the same flags.
+///
+/// # Errors
+/// [`Skip::Missing`] without Go.
+pub fn go_command(action: &str) -> Result<Command> {
+    let mut go = Command::new(require("go", "Go")?);
+    go.args([action, "-gcflags=all=-N -l -dwarf=false"]);
+    Ok(go)
+}
+
 /// Builds on every call, because the source is ours. Go leaves a binary alone that is up to date.
 fn go(name: &str, module: &str) -> Result<PathBuf> {
-    let mut go = Command::new(require("go", "Go")?);
+    let mut go = go_command("build")?;
     let (_lock, binary) = (cache::lock(name)?, cache::root()?.join(name));
-    go.args(["build", "-buildvcs=false", "-o"]).arg(&binary).arg(".");
+    go.args(["-buildvcs=false", "-o"]).arg(&binary).arg(".");
     run(go.current_dir(suite(module)))?;
     Ok(binary)
 }

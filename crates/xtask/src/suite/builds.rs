@@ -77,7 +77,7 @@ pub(super) fn milena(cx: &mut Context) -> Result<()> {
 /// Plain `cargo build` and `cargo test` lack the features that `full` and other crates enable in the other builds.
 pub(super) fn default_features(cx: &mut Context) -> Result<()> {
     for targets in ["--bins", "--tests"] {
-        run(cargo().args(["check", "--locked", "--release", targets]))?;
+        run(cargo().args(["check", "--locked", PROFILE, targets]))?;
     }
     cx.record("compiles", Ok(String::new()));
     Ok(())

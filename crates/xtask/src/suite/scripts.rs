@@ -13,7 +13,7 @@ use std::{
 use anyhow::{Result, ensure};
 use conformance::{
     checks::Context,
-    dependencies::{PYTHON_CLIENTS, REGISTRY_GO, REGISTRY_NODE, REGISTRY_PYTHON, SHELLCHECK},
+    dependencies::{PYTHON_CLIENTS, REGISTRY_GO, REGISTRY_NODE, REGISTRY_PYTHON, SHELLCHECK, go_command},
 };
 use testkit::cache;
 
@@ -159,7 +159,7 @@ fn go(files: Vec<&Path>) -> Result<()> {
     by_directory(files).try_for_each(|(directory, files)| {
         let unformatted = output_of(Command::new("gofmt").arg("-l").args(files))?;
         ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
-        run(Command::new("go").args(["vet", "."]).current_dir(directory))
+        run(go_command("vet")?.arg(".").current_dir(directory))
     })
 }
 

@@ -41,6 +41,7 @@ pub(super) const CHECKS: &[Check] = &[
     check(TESTS, Build, builds::tests).groups(&[LINT]),
     check("lake", Build, rust::lake).builds_tests_of(&["milena-lake"]),
     check("doctests", Build, rust::doctests).groups(&[RUST]).tests(&["milena", "milena-sim"]),
+    check("default-features", Build, builds::default_features).builds_tests_of(&["milena"]),
 
     check("fmt", Slots(1), lints::format).groups(&[QUICK]).reads(&["*.rs"]),
     check("commands", Slots(2), rust::commands).needs(&[TESTS]).groups(&[RUST, QUICK]),
@@ -114,7 +115,6 @@ pub(super) const CHECKS: &[Check] = &[
         .reads(&["packaging/helm/", "packaging/kubernetes.yaml", "packaging/prometheus/"]),
     check("dependencies", Slots(1), lints::dependencies).uses(&[CARGO_DENY]).reads(&["*.toml"]),
 
-    check("default-features", Background, builds::default_features).builds_tests_of(&["milena"]),
     check("broker", Background, rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("seeds", Background, rust::seeds).needs(&[TESTS]).groups(&[RUST, "simulator"]),
     check("simulator", Background, rust::simulator).needs(&[TESTS]).groups(&[RUST]),

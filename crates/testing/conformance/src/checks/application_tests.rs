@@ -20,7 +20,7 @@ use testkit::{
 use super::{CaseResult, Context};
 use crate::{
     clients,
-    dependencies::{JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS, class_path},
+    dependencies::{JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS, class_path, go_command},
 };
 
 const PAGE: &str = include_str!("../../../../../docs/guides/application-tests.md");
@@ -135,7 +135,7 @@ fn go(project: &Project) -> Result<()> {
     }
     let differences = project.run(Command::new("gofmt").args(["-d", project.file]))?;
     ensure!(differences.is_empty(), "gofmt: {differences}");
-    let output = project.run(Command::new("go").args(["test", "-vet=all", "-count=1", "-v", "."]))?;
+    let output = project.run(go_command("test")?.args(["-vet=all", "-count=1", "-v", "."]))?;
     ensure!(output.contains("--- PASS"), "no test ran: {output}");
     Ok(())
 }
