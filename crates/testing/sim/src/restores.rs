@@ -34,15 +34,15 @@ const LOST_CONFIGS: [&str; 3] = ["milena.durability", "internal.segment.bytes", 
 pub(crate) struct Restores {
     /// Whether there was one. The store may then have a copy of lost records, which was not listed yet.
     pub(crate) has_lost_records: bool,
-    /// By partition: the offset below which its records had expired when the ledger ended.
-    expired: Vec<(String, i64)>,
+    /// By partition: the offset below which its records had expired or were trimmed when the ledger ended.
+    deleted: Vec<(String, i64)>,
 }
 
 impl Restores {
-    /// Records can expire before they are uploaded, and before the older remote segments are deleted.
-    fn is_gap_expired(&self, warning: &str) -> bool {
+    /// Records can expire or be trimmed before they are uploaded, and before the older remote segments are deleted.
+    fn is_gap_deleted(&self, warning: &str) -> bool {
         let gap_end = warning.split_once(" are missing").and_then(|(gap, _)| gap.rsplit(' ').next()?.parse().ok());
-        self.expired.iter().any(|(name, end)| warning.contains(name) && gap_end.is_some_and(|gap: i64| gap <= *end))
+        self.deleted.iter().any(|(name, end)| warning.contains(name) && gap_end.is_some_and(|gap: i64| gap <= *end))
     }
 }
 
@@ -61,13 +61,15 @@ impl World {
         Ok(())
     }
 
-    fn note_expired(&mut self) {
-        let expiring = self.history.ledger.logs.iter().filter(|log| log.retention_ms.is_some());
-        self.restores.expired.extend(expiring.map(|log| (log.dir_name.clone(), log.trim_requested)));
+    fn note_deleted(&mut self) {
+        for log in &self.history.ledger.logs {
+            let end = if log.retention_ms.is_some() { log.trim_requested } else { log.trim_acknowledged };
+            self.restores.deleted.push((log.dir_name.clone(), end));
+        }
     }
 
     fn lose_records(&mut self) {
-        self.note_expired();
+        self.note_deleted();
         self.restores.has_lost_records = true;
         self.history.start_over();
         self.plan.workloads.retain(|workload| matches!(workload, Workload::Transact { .. } | Workload::Audit { .. }));
@@ -112,13 +114,13 @@ impl World {
             Err(error) => return Err(format!("nothing can be restored: {error}")),
         };
         self.note(format_args!("all disks are lost, and the cluster is restored: {found:?} {:?}", found.warnings));
-        self.note_expired();
+        self.note_deleted();
         let may_have_lost = |warning: &str| {
             let mut unclean = self.history.topics.iter().filter(|topic| topic.allows_unclean_elections);
             self.restores.has_lost_records || unclean.any(|topic| warning.contains(&topic.id.to_string()))
         };
         let is_expected = |it: &&String| {
-            self.restores.is_gap_expired(it)
+            self.restores.is_gap_deleted(it)
                 || it.contains("skipped")
                 || may_have_lost(it) && it.contains("previously lost records")
         };
