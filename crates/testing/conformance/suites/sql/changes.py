@@ -143,6 +143,10 @@ def skipped_partitions(site: Site) -> None:
     site.write("synced", [change("c", 1, 1, key_column="number")])
     query = "SELECT id FROM debezium.synced WHERE kafka_partition = 0"
     expect_in("a row of the table", "the key's columns changed", site.answer(query, *table)[1])
+    # An interrupted check must leave an older file as it was, so the file comes after the warning.
+    copy = site.command("sql", f"COPY ({query}) TO 'synced.csv'")
+    output = subprocess.check_output(copy, stderr=subprocess.STDOUT, cwd=site.home, timeout=LIMIT, text=True)
+    expect_in("before the file", "the key's columns changed", output[: output.index("Wrote 1 row")])
     site.run("table", "sync", "--once", "synced", "--warehouse", "appended")
     site.run("topic", "trim", "synced", "--partition", "1", "--all", "--yes")
     expect_in("an append table", "may be stale", site.answer(query, "--warehouse", "appended")[1])
