@@ -78,6 +78,11 @@ pub(super) struct Share {
 }
 
 impl Share {
+    /// Whether an append table has older events of these logs. Unlike a keyed table, it has not checked their keys.
+    fn has_append_table(&self) -> bool {
+        self.files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed())
+    }
+
     /// Passes an entry to [`Self::check_key`], and returns its key in the form that the table has.
     async fn check_entry<'a>(
         &self,
@@ -230,10 +235,11 @@ pub(super) async fn read(cluster: &Cluster, share: &Share, out: &mut Output) -> 
             return Ok(());
         }
     }
-    match table {
-        Some(table) => table.send(cluster, out).await,
-        None => Ok(()),
+    if let Some(table) = table {
+        table.send(cluster, out).await?;
+        share.logs.iter().for_each(|log| share.audit.set_checked(log.partition));
     }
+    Ok(())
 }
 
 /// Sends the entries that have a row. All of them supersede the rows of their keys in the table.

@@ -46,6 +46,8 @@ impl<'a> Reader<'a> {
         if let Some(log) = self.share.logs[..self.started_logs].last() {
             match self.remaining.pop() {
                 Some(hashes) => return self.read_pass(log, hashes, decoder).await.map(Some),
+                // The table's rows come last, and the scan may end before them.
+                None if self.share.has_append_table() => {}
                 None => self.share.audit.set_checked(log.partition),
             }
         }

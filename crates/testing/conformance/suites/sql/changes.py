@@ -155,6 +155,18 @@ def skipped_partitions(site: Site) -> None:
     expect(f"a failed check: {warnings}", (rows, "cannot apply the truncate event" in warnings), ([{"id": 0}], True))
 
 
+def unread_append_table(site: Site) -> None:
+    """Only the table has the newer row of a moved key, and another thread may satisfy `LIMIT` before it is read."""
+    site.create("outrun", 2)
+    site.write("outrun", [change("c", 0), change("u", 0, 1)])
+    site.run("table", "sync", "--once", "outrun", "--warehouse", "outrun")
+    site.run("topic", "trim", "outrun", "--partition", "1", "--all", "--yes")
+    warnings = site.answer("SELECT id FROM debezium.outrun LIMIT 1", "--warehouse", "outrun")[1]
+    expect_in("an append table with LIMIT", "may be stale", warnings)
+    warnings = site.answer("SELECT id FROM debezium.outrun", "--warehouse", "outrun")[1]
+    expect(f"a full scan: {warnings}", ("partitions 0 and 1" in warnings, "skipped" in warnings), (True, False))
+
+
 def abandoned_results(site: Site) -> None:
     """The client stops reading in the first partition, which has more rows than an answer and its queues hold."""
     site.create("abandoned", 3)
@@ -200,6 +212,7 @@ def current_rows(site: Site) -> str:
     from_the_log(site)
     stale_rows(site)
     skipped_partitions(site)
+    unread_append_table(site)
     abandoned_results(site)
     released_queries(site)
     with_tables(site)
