@@ -5,10 +5,12 @@
 //!
 //! - `changes`: the keys that one commit changes. `index`: where a data file has them.
 //! - [`Keyed`] turns both into delete files. `writer` has the steps that a keyed table adds to a sync.
+//! - `backlog` finds the deletes that were synced before their row in another partition.
 //! - `snapshot_keys` finds the keys that Debezium's snapshots repeat.
 //! - `stale` finds the rows that may differ from their source.
 //! - `tombstones` repairs a table whose writer was away for longer than the topic keeps its tombstones.
 
+mod backlog;
 mod changes;
 mod index;
 mod snapshot_keys;
@@ -28,16 +30,17 @@ use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
 use tools_common::human::counted;
 
+use self::{
+    backlog::Backlog,
+    changes::{KeyHasher, LastOffsets},
+    index::{Index, PageFile},
+    stale::Selected,
+};
 pub(super) use self::{
     changes::Changes,
     stale::Selection,
     tombstones::{Retained, Verification},
     writer::Round,
-};
-use self::{
-    changes::{KeyHasher, LastOffsets},
-    index::{Index, PageFile},
-    stale::Selected,
 };
 use super::{
     Entry, Offsets, Table, TableError,
@@ -108,6 +111,9 @@ pub(crate) struct Progress {
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
     pub(crate) unverified: BTreeSet<i32>,
+    /// `None` while the partitions are in step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backlog: Option<Backlog>,
     /// The partition and offset of a truncate event that cannot be applied. The table never advances again, not even
     /// after the topic has lost the event.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -122,7 +128,7 @@ impl Progress {
 
     /// For a re-created topic.
     pub(super) fn resumed(&self) -> Self {
-        Self { unverified: BTreeSet::new(), ..self.clone() }
+        Self { unverified: BTreeSet::new(), backlog: None, ..self.clone() }
     }
 }
 
@@ -241,9 +247,10 @@ impl Keyed {
             for file in files.iter().filter(|file| file.is_data()) {
                 let index = &self.indexes[&file.path];
                 let (affected, replaced) = (index.find(&latest.keys)?, index.find(&latest.moved)?.deleted);
-                if !affected.duplicated.is_empty() || !replaced.is_empty() {
+                let duplicated = affected.duplicated - &affected.deleted;
+                if !duplicated.is_empty() || !replaced.is_empty() {
                     let deleted = &self.known_deletes(table, file, &existing).await?.positions;
-                    has_duplicates |= !affected.duplicated.is_subset(deleted);
+                    has_duplicates |= !duplicated.is_subset(deleted);
                     replaces_live_row |= !replaced.is_subset(deleted);
                 }
                 let (changed, hasher) = ((file, &affected.deleted), &self.resources.hasher);

@@ -142,7 +142,8 @@ impl Writer {
         let (led, others) = topic.partitions.iter().partition::<Vec<_>, _>(|partition| partition.leader.is_some());
         let logs = logs(&lease.cluster, &topic.name, &led.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
         let warning = held_back(&lease.cluster, &topic.name, &logs).await?;
-        if let (false, Some(warning)) = (self.is_held_back.swap(warning.is_some(), Relaxed), warning) {
+        let is_held_back = warning.is_some();
+        if let (false, Some(warning)) = (self.is_held_back.swap(is_held_back, Relaxed), warning) {
             log(&self.name, &format!("warning: {warning}"));
         }
         let cluster_id = cluster_id(&lease.cluster).await?;
@@ -163,7 +164,7 @@ impl Writer {
                 true => repartition(&*self.shared.catalog, table, &self.shared.partitioning).await,
                 false => Ok(table.clone()),
             };
-            let round = Round { cluster: &lease.cluster, topic: &topic, logs, started_at };
+            let round = Round { cluster: &lease.cluster, topic: &topic, logs, is_held_back, started_at };
             let repartitioned = repartitioned.map(|repartitioned| *table = repartitioned);
             let filled = self.fill(&round, table).await;
             // After a resume with another topic, the table's offsets no longer belong to this one.

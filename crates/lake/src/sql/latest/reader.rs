@@ -4,13 +4,18 @@ use client::{Cluster, consumer::ConsumeError};
 
 use super::{
     Share,
+    duplicates::Sighting,
     kept::Kept,
     map::{Entry, Hashes, Map},
     partition::{Coverage, Outcome, Partition, catch_up},
 };
 use crate::{
-    rows::{change::Mode, decode::Decoder},
-    sql::{SqlError, panics::ResetOnPanic, run::Log, scan::Source},
+    drift::Position,
+    rows::{
+        change::{Change, Mode},
+        decode::Decoder,
+    },
+    sql::{Replay, SqlError, panics::ResetOnPanic, run::Log, scan::Source},
 };
 
 /// The entries of a partition, or of a share of its keys.
@@ -53,12 +58,35 @@ impl<'a> Reader<'a> {
         }
         let Some(log) = self.share.logs.get(self.started_logs) else { return Ok(None) };
         self.started_logs += 1;
+        self.check_backlog(log, decoder).await?;
         if let Some(kept) = self.source.run.user.engine.kept.as_ref().filter(|_| !self.follows_table)
             && let Some(pass) = self.read_kept(kept, log, decoder).await?
         {
             return Ok(Some(pass));
         }
         self.read_pass(log, Hashes::ALL, decoder).await.map(Some)
+    }
+
+    /// A keyed table that is catching up has not compared its latest records with the older ones of other partitions.
+    async fn check_backlog(&self, log: &Log, decoder: &mut Decoder) -> Result<(), SqlError> {
+        let Self { cluster, source, share, .. } = *self;
+        let backlog = source.stored.as_ref().and_then(|stored| stored.offsets.keyed.as_ref()?.backlog.as_ref());
+        let range = backlog.map(|backlog| backlog.range(log.partition, log.offsets.start));
+        let Some(range) = range.filter(|range| !range.is_empty()) else { return Ok(()) };
+        let (run, user) = (&source.run, &source.run.user);
+        run.progress.add_work(range.end.0 - range.start.0);
+        let (topic, fetch_bytes) = ((&source.topic, share.mode), user.engine.limits.fetch_bytes);
+        let mut replay = Replay::new((cluster, user, source.access), topic, (log.partition, range), fetch_bytes);
+        // These records may have been replaced since, so they only count against older rows.
+        let check = |Position { partition, timestamp, .. }, change: Change<'_>| {
+            if let Change::Upsert(key) | Change::Delete(key) = change {
+                share.check_key(source, key, Sighting { partition, timestamp, is_live: false });
+            }
+        };
+        while let Some(chunk) = replay.next(decoder, check).await? {
+            run.progress.advance(&chunk);
+        }
+        Ok(())
     }
 
     /// `None` if the topic is too large to keep.

@@ -130,6 +130,10 @@ impl Changes {
         self.confirmed.skipped
     }
 
+    pub(super) fn partitions_with_deletes(&self) -> impl Iterator<Item = i32> {
+        self.changes[..self.confirmed.changes].iter().filter(|change| !change.is_upsert).map(|change| change.partition)
+    }
+
     pub(super) fn finish(mut self) -> Latest {
         self.roll_back();
         let (mut keys, truncated_at, mut superseded) = (self.changes, self.confirmed.truncated_at, Vec::new());
@@ -203,11 +207,11 @@ pub(super) struct Keys {
 }
 
 /// What a commit means for a row of an earlier one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
-    Deleted,
-    /// It stays, and its key is written or deleted in another partition.
-    Duplicated,
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Effect {
+    pub(super) is_deleted: bool,
+    /// Its key is written or deleted in another partition.
+    pub(super) is_duplicated: bool,
 }
 
 impl Keys {
@@ -240,19 +244,15 @@ pub(super) struct Window<'a> {
 
 impl Window<'_> {
     #[inline]
-    pub(super) fn effect_on(&self, row: KeyHash) -> Option<Effect> {
+    pub(super) fn effect_on(&self, row: KeyHash) -> Effect {
+        let mut effect = Effect::default();
         if !self.filter.may_contain(row) {
-            return None;
+            return effect;
         }
         let first = self.keys.partition_point(|change| change.hash.high < row.high);
-        let mut effect = None;
         for change in self.keys[first..].iter().take_while(|change| change.hash.high == row.high) {
-            if change.hash == row {
-                return Some(Effect::Deleted);
-            }
-            if change.hash.has_same_key(row) {
-                effect = Some(Effect::Duplicated);
-            }
+            effect.is_deleted |= change.hash == row;
+            effect.is_duplicated |= change.hash != row && change.hash.has_same_key(row);
         }
         effect
     }

@@ -14,7 +14,7 @@ use datafusion::arrow::{array::AsArray as _, datatypes::Int32Type};
 use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 
-use super::changes::{Effect, KeyHash, KeyHasher, Keys};
+use super::changes::{KeyHash, KeyHasher, Keys};
 use crate::{
     rows::layout::Meta,
     table::{Entry, Reader, Table, TableError, files::temporary, read, stored_rows::row_count},
@@ -153,10 +153,12 @@ impl Index {
             })?;
             for row in bytes.as_chunks::<ROW_BYTES>().0 {
                 let hash = KeyHash { high: u64::from_le_bytes(field(row, 0)), low: u64::from_le_bytes(field(row, 8)) };
-                match window.effect_on(hash) {
-                    Some(Effect::Deleted) => deleted.push(u32::from_le_bytes(field(row, 16))),
-                    Some(Effect::Duplicated) => _ = duplicated.insert(u32::from_le_bytes(field(row, 16))),
-                    None => {}
+                let (effect, position) = (window.effect_on(hash), || u32::from_le_bytes(field(row, 16)));
+                if effect.is_deleted {
+                    deleted.push(position());
+                }
+                if effect.is_duplicated {
+                    duplicated.insert(position());
                 }
             }
         }

@@ -9,7 +9,7 @@ use client::{Cluster, cluster::Topic};
 use protocol::types::Offset;
 use tools_common::{human::counted, table_problem::Cause};
 
-use super::{Changes, Keyed, Retained, Verification, tombstones};
+use super::{Backlog, Changes, Keyed, Retained, Verification, tombstones};
 use crate::{
     drift::Tracker,
     sql::{Log, logs},
@@ -37,6 +37,8 @@ pub(in crate::table) struct Round<'a> {
     pub(in crate::table) topic: &'a Topic,
     /// A partition without a leader is missing.
     pub(in crate::table) logs: Vec<Log>,
+    /// Whether an old open transaction keeps an end behind the others.
+    pub(in crate::table) is_held_back: bool,
     /// A time before the ends were fetched.
     pub(in crate::table) started_at: i64,
 }
@@ -46,6 +48,18 @@ impl Round<'_> {
         self.logs.len() == self.topic.partitions.len()
             && self.logs.iter().all(|log| offsets.get(log.partition).offset >= log.offsets.end)
     }
+
+    /// Whether no partition has records left that are older than the synced ones of another.
+    fn is_in_step(&self, offsets: &Offsets) -> bool {
+        // A verification or another writer may have taken some partitions further.
+        let is_ahead = self.logs.iter().any(|log| offsets.get(log.partition).offset > log.offsets.end);
+        self.topic.partitions.len() == 1 || self.is_complete(offsets) && !self.is_held_back && !is_ahead
+    }
+}
+
+fn mark_duplicates(offsets: &mut Offsets) {
+    let ends = (0..).zip(offsets.all()).map(|(partition, end)| noticed(partition, Offset(end)));
+    offsets.drift.mark_duplicates(ends);
 }
 
 impl Keyed {
@@ -77,7 +91,7 @@ impl Writer {
         change: &mut Change,
     ) -> Result<(), TableError> {
         let offsets = change.offsets.as_mut().expect("an append has offsets");
-        let is_complete = round.is_complete(offsets);
+        let (is_complete, is_in_step) = (round.is_complete(offsets), round.is_in_step(offsets));
         let progress = offsets.keyed.get_or_insert_default();
         progress.skipped += changes.skipped();
         if !changes.gaps.is_subset(&progress.unverified) || keyed.verification.is_some() && !changes.gaps.is_empty() {
@@ -98,7 +112,13 @@ impl Writer {
         if is_complete {
             progress.current_at = round.started_at;
         }
-        let (ends, earlier) = (offsets.all(), offsets.drift.clone());
+        if is_in_step {
+            progress.backlog.take_if(|backlog| backlog.with_deletes.is_empty());
+        } else {
+            let new = Backlog::starting_at(&Offsets::of(&table.metadata)?);
+            progress.backlog.get_or_insert(new).with_deletes.extend(changes.partitions_with_deletes());
+        }
+        let earlier = offsets.drift.clone();
         let conflicts = match keyed.apply(self.base(table), changes, &mut tracker, change).await {
             Ok(conflicts) => conflicts,
             Err(error) => {
@@ -110,12 +130,12 @@ impl Writer {
             tracker.mark(Cause::KeyReused, noticed(partition, Offset(offset + 1)));
         }
         change.record(tracker, self.shared.mode);
-        let drift = &mut change.offsets.as_mut().expect("an append has offsets").drift;
+        let offsets = change.offsets.as_mut().expect("an append has offsets");
         if conflicts.has_duplicates {
-            drift.mark_duplicates((0..).zip(ends).map(|(partition, end)| noticed(partition, Offset(end))));
+            mark_duplicates(offsets);
         }
         if is_complete {
-            drift.caught_up(&earlier);
+            offsets.drift.caught_up(&earlier);
         }
         Ok(())
     }
@@ -158,7 +178,10 @@ impl Writer {
         round: &Round<'_>,
         table: &mut Table,
     ) -> Result<(), TableError> {
-        let verified = self.finish_verification(keyed, round.topic, table).await;
+        let verified = match self.finish_verification(keyed, round.topic, table).await {
+            Ok(()) => self.finish_backlog(keyed, round, table).await,
+            failed => failed,
+        };
         if keyed.maintained == table.metadata.current_snapshot_id() {
             return verified;
         }
@@ -175,6 +198,22 @@ impl Writer {
         }
         keyed.maintained = table.metadata.current_snapshot_id();
         verified
+    }
+
+    /// Once the partitions are in step again, compares the deletes of a backlog with the rows that came after them.
+    async fn finish_backlog(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<(), TableError> {
+        let mut offsets = Offsets::of(&table.metadata)?;
+        let backlog = offsets.keyed.as_mut().and_then(|progress| progress.backlog.take());
+        let Some(backlog) = backlog.filter(|_| round.is_in_step(&offsets)) else { return Ok(()) };
+        if !backlog.with_deletes.is_empty() {
+            let partitions = counted(backlog.with_deletes.len() as i64, "partition");
+            log(&self.name, &format!("checking the deletes of {partitions} for keys that have moved"));
+            if keyed.has_missed_deletes(self.base(table), (&self.shared.user, round), (&backlog, &offsets)).await? {
+                mark_duplicates(&mut offsets);
+            }
+        }
+        // If another commit comes first, the next round checks again.
+        self.advance(round.topic, table, &Change { offsets: Some(offsets), ..Change::default() }).await.map(drop)
     }
 
     /// Reads the partitions whose tombstones the writer may have missed, at most once in a round. Returns the ends that

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::dependencies::TABLES_PYTHON;
 
-const CASES: [&str; 35] = [
+const CASES: [&str; 36] = [
     "killed writers",
     "S3",
     "new columns",
@@ -31,6 +31,7 @@ const CASES: [&str; 35] = [
     "new partitioning",
     "upserts",
     "change events",
+    "moved keys",
     "missed tombstones",
     "problems",
     "failover",

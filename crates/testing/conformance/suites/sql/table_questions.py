@@ -69,6 +69,7 @@ def main() -> None:
         "new partitioning": history.new_partitioning,
         "upserts": keyed.killed_writers,
         "change events": keyed.change_events,
+        "moved keys": keyed.moved_keys,
         "missed tombstones": keyed.missed_tombstones,
         "problems": drift.problems,
         "failover": failover.mirrors,
