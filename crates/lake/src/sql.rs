@@ -52,7 +52,7 @@ pub(crate) use error::SqlError;
 pub(crate) use names::named;
 pub(crate) use panics::isolated;
 pub(crate) use replay::Replay;
-pub(crate) use run::{Log, Progress, Warning, held_back, logs};
+pub(crate) use run::{Log, Progress, Warning, held_back, high_watermarks, logs};
 pub(crate) use schemas::Access;
 pub(crate) use snapshot::Snapshot;
 pub(crate) use topics::{View, quoted, type_name};

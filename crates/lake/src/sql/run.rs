@@ -316,10 +316,19 @@ pub(crate) async fn logs(cluster: &Cluster, topic: &str, partitions: &[i32]) -> 
     partitions.iter().map(log).collect()
 }
 
+/// The ends including the records of open transactions.
+pub(crate) async fn high_watermarks(
+    cluster: &Cluster,
+    topic: &str,
+    partitions: &[i32],
+) -> Result<BTreeMap<i32, Offset>, SqlError> {
+    offsets(cluster, topic, all(partitions, OffsetSpec::Latest), Isolation::ReadUncommitted).await
+}
+
 /// A warning if an old transaction hides the records behind its first.
 pub(crate) async fn held_back(cluster: &Cluster, topic: &str, logs: &[Log]) -> Result<Option<String>, SqlError> {
     let partitions = logs.iter().map(|log| log.partition).collect::<Vec<_>>();
-    let ends = offsets(cluster, topic, all(&partitions, OffsetSpec::Latest), Isolation::ReadUncommitted).await?;
+    let ends = high_watermarks(cluster, topic, &partitions).await?;
     let mut open = logs.iter().filter(|log| ends.get(&log.partition) > Some(&log.offsets.end)).collect::<Vec<_>>();
     // Records may also have come since the end was fixed.
     let partitions = open.iter().map(|log| log.partition).collect::<Vec<_>>();

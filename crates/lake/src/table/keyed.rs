@@ -5,7 +5,7 @@
 //!
 //! - `changes`: the keys that one commit changes. `index`: where a data file has them.
 //! - [`Keyed`] turns both into delete files. `writer` has the steps that a keyed table adds to a sync.
-//! - `backlog` finds the deletes that were synced before their row in another partition.
+//! - `backlog` tracks the deletes that may be synced before a row in another partition. `missed_deletes` checks them.
 //! - `snapshot_keys` finds the keys that Debezium's snapshots repeat.
 //! - `stale` finds the rows that may differ from their source.
 //! - `tombstones` repairs a table whose writer was away for longer than the topic keeps its tombstones.
@@ -13,6 +13,7 @@
 mod backlog;
 mod changes;
 mod index;
+mod missed_deletes;
 mod snapshot_keys;
 mod stale;
 mod tombstones;
@@ -37,6 +38,7 @@ use self::{
     stale::Selected,
 };
 pub(super) use self::{
+    backlog::Cut,
     changes::Changes,
     stale::Selection,
     tombstones::{Retained, Verification},
@@ -60,7 +62,7 @@ const DELETE_FILES_MAX: usize = 8;
 
 const UPLOADS_AT_A_TIME: usize = 8;
 
-/// Indexing this many rows takes long enough to be logged.
+/// Indexing or checking this many rows takes long enough to be logged.
 const LOGGED_ROWS: u64 = 2_000_000;
 
 /// The name of a topic's table in a mode. A keyed table can stand beside the history of the same topic.
@@ -111,7 +113,6 @@ pub(crate) struct Progress {
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
     pub(crate) unverified: BTreeSet<i32>,
-    /// `None` while the partitions are in step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backlog: Option<Backlog>,
     /// The partition and offset of a truncate event that cannot be applied. The table never advances again, not even

@@ -86,7 +86,7 @@ enum Encoded {
     Extended {
         topics: Vec<String>,
         offsets: Vec<i64>,
-        keyed: Option<Progress>,
+        keyed: Option<Box<Progress>>,
     },
 }
 
@@ -130,7 +130,7 @@ impl Offsets {
     fn parse(texts: &HashMap<String, String>) -> Option<Self> {
         let (resumed_topics, offsets, keyed) = match serde_json::from_str(texts.get(OFFSETS)?).ok()? {
             Encoded::FirstGeneration(offsets) => (Vec::new(), offsets, None),
-            Encoded::Extended { topics, offsets, keyed } => (topics, offsets, keyed),
+            Encoded::Extended { topics, offsets, keyed } => (topics, offsets, keyed.map(|progress| *progress)),
         };
         let epochs = texts.get(EPOCHS).map_or(Ok(Vec::new()), |text| serde_json::from_str::<Vec<i32>>(text)).ok()?;
         let epochs = epochs.into_iter().map(LeaderEpoch).chain(std::iter::repeat(LeaderEpoch::NONE));

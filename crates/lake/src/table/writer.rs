@@ -41,7 +41,7 @@ use super::{
 };
 use crate::{
     rows::{change::Mode, columns::Type, decode::Decoder, layout::Values},
-    sql::{Log, Progress, SqlError, User, cluster_id, held_back, logs},
+    sql::{Log, Progress, SqlError, User, cluster_id, held_back},
 };
 
 /// How often unused files are looked for.
@@ -138,22 +138,21 @@ impl Writer {
         let Some(topic) = user.topic(&self.topic).await? else {
             return Err(SqlError::NoTopic { name: self.topic.clone(), like: None }.into());
         };
-        let (lease, started_at) = (user.lease().await?, super::now());
-        let (led, others) = topic.partitions.iter().partition::<Vec<_>, _>(|partition| partition.leader.is_some());
-        let logs = logs(&lease.cluster, &topic.name, &led.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
-        let warning = held_back(&lease.cluster, &topic.name, &logs).await?;
-        let is_held_back = warning.is_some();
-        if let (false, Some(warning)) = (self.is_held_back.swap(is_held_back, Relaxed), warning) {
+        let lease = user.lease().await?;
+        let round = Round::start(&lease.cluster, &topic, self.shared.mode).await?;
+        let (logs, offline) = (&round.logs, topic.partitions.iter().find(|partition| partition.leader.is_none()));
+        let warning = held_back(&lease.cluster, &topic.name, logs).await?;
+        if let (false, Some(warning)) = (self.is_held_back.swap(warning.is_some(), Relaxed), warning) {
             log(&self.name, &format!("warning: {warning}"));
         }
         let cluster_id = cluster_id(&lease.cluster).await?;
         let loaded = self.load(&topic).await;
         if let Err(TableError::Recreated { .. }) = loaded {
-            self.report_replaced_topic(&topic, &logs);
+            self.report_replaced_topic(&topic, logs);
         }
         let mut table = match loaded? {
             Some(table) => Some(table),
-            None if others.is_empty() => self.create(&topic, &cluster_id, &logs).await?,
+            None if offline.is_none() => self.create(&topic, &cluster_id, logs).await?,
             None => None,
         };
         if let Some(table) = &mut table {
@@ -164,7 +163,6 @@ impl Writer {
                 true => repartition(&*self.shared.catalog, table, &self.shared.partitioning).await,
                 false => Ok(table.clone()),
             };
-            let round = Round { cluster: &lease.cluster, topic: &topic, logs, is_held_back, started_at };
             let repartitioned = repartitioned.map(|repartitioned| *table = repartitioned);
             let filled = self.fill(&round, table).await;
             // After a resume with another topic, the table's offsets no longer belong to this one.
@@ -172,7 +170,7 @@ impl Writer {
             filled.and(recorded).and(repartitioned).and(reported)?;
         }
         lease.end();
-        match others.first().map(|partition| TopicPartition::new(&topic.name, partition.index)) {
+        match offline.map(|partition| TopicPartition::new(&topic.name, partition.index)) {
             Some(partition) => Err(SqlError::from(ClusterError::NoLeader {
                 partition,
                 code: protocol::ErrorCode::LEADER_NOT_AVAILABLE,

@@ -130,8 +130,10 @@ impl Changes {
         self.confirmed.skipped
     }
 
-    pub(super) fn partitions_with_deletes(&self) -> impl Iterator<Item = i32> {
-        self.changes[..self.confirmed.changes].iter().filter(|change| !change.is_upsert).map(|change| change.partition)
+    /// The partition and offset of each confirmed delete.
+    pub(super) fn deletes(&self) -> impl Iterator<Item = (i32, i64)> {
+        let deletes = self.changes[..self.confirmed.changes].iter().filter(|change| !change.is_upsert);
+        deletes.map(|change| (change.partition, change.offset))
     }
 
     pub(super) fn finish(mut self) -> Latest {

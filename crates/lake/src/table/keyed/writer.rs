@@ -9,10 +9,11 @@ use client::{Cluster, cluster::Topic};
 use protocol::types::Offset;
 use tools_common::{human::counted, table_problem::Cause};
 
-use super::{Backlog, Changes, Keyed, Retained, Verification, tombstones};
+use super::{Backlog, Changes, Cut, Keyed, LOGGED_ROWS, Retained, Verification, tombstones};
 use crate::{
     drift::Tracker,
-    sql::{Log, logs},
+    rows::change::Mode,
+    sql::{Log, high_watermarks, logs},
     table::{
         Offsets, Table, TableError,
         append::noticed,
@@ -37,23 +38,32 @@ pub(in crate::table) struct Round<'a> {
     pub(in crate::table) topic: &'a Topic,
     /// A partition without a leader is missing.
     pub(in crate::table) logs: Vec<Log>,
-    /// Whether an old open transaction keeps an end behind the others.
-    pub(in crate::table) is_held_back: bool,
+    /// Only for a keyed table of several partitions, all of which have a leader.
+    cut: Option<Cut>,
     /// A time before the ends were fetched.
-    pub(in crate::table) started_at: i64,
+    started_at: i64,
 }
 
-impl Round<'_> {
+impl<'a> Round<'a> {
+    pub(in crate::table) async fn start(
+        cluster: &'a Cluster,
+        topic: &'a Topic,
+        mode: Mode,
+    ) -> Result<Self, TableError> {
+        let started_at = now();
+        let led = topic.partitions.iter().filter(|it| it.leader.is_some()).map(|it| it.index).collect::<Vec<_>>();
+        let has_cut = mode.is_keyed() && led.len() > 1 && led.len() == topic.partitions.len();
+        // Before the ends, so that only an open transaction puts one beyond its end.
+        let watermarks = if has_cut { high_watermarks(cluster, &topic.name, &led).await? } else { BTreeMap::new() };
+        let logs = logs(cluster, &topic.name, &led).await?;
+        let ends = logs.iter().map(|log| log.offsets.end).zip(watermarks.values().copied());
+        let cut = (watermarks.len() == topic.partitions.len()).then(|| Cut::new(ends));
+        Ok(Self { cluster, topic, logs, cut, started_at })
+    }
+
     fn is_complete(&self, offsets: &Offsets) -> bool {
         self.logs.len() == self.topic.partitions.len()
             && self.logs.iter().all(|log| offsets.get(log.partition).offset >= log.offsets.end)
-    }
-
-    /// Whether no partition has records left that are older than the synced ones of another.
-    fn is_in_step(&self, offsets: &Offsets) -> bool {
-        // A verification or another writer may have taken some partitions further.
-        let is_ahead = self.logs.iter().any(|log| offsets.get(log.partition).offset > log.offsets.end);
-        self.topic.partitions.len() == 1 || self.is_complete(offsets) && !self.is_held_back && !is_ahead
     }
 }
 
@@ -91,7 +101,7 @@ impl Writer {
         change: &mut Change,
     ) -> Result<(), TableError> {
         let offsets = change.offsets.as_mut().expect("an append has offsets");
-        let (is_complete, is_in_step) = (round.is_complete(offsets), round.is_in_step(offsets));
+        let (is_complete, synced) = (round.is_complete(offsets), offsets.all());
         let progress = offsets.keyed.get_or_insert_default();
         progress.skipped += changes.skipped();
         if !changes.gaps.is_subset(&progress.unverified) || keyed.verification.is_some() && !changes.gaps.is_empty() {
@@ -112,11 +122,9 @@ impl Writer {
         if is_complete {
             progress.current_at = round.started_at;
         }
-        if is_in_step {
-            progress.backlog.take_if(|backlog| backlog.with_deletes.is_empty());
-        } else {
-            let new = Backlog::starting_at(&Offsets::of(&table.metadata)?);
-            progress.backlog.get_or_insert(new).with_deletes.extend(changes.partitions_with_deletes());
+        if round.topic.partitions.len() > 1 {
+            let (old, before) = (progress.backlog.take(), Offsets::of(&table.metadata)?.all());
+            progress.backlog = Backlog::after_commit(old, (&before, &synced), changes.deletes(), round.cut.as_ref());
         }
         let earlier = offsets.drift.clone();
         let conflicts = match keyed.apply(self.base(table), changes, &mut tracker, change).await {
@@ -179,7 +187,7 @@ impl Writer {
         table: &mut Table,
     ) -> Result<(), TableError> {
         let verified = match self.finish_verification(keyed, round.topic, table).await {
-            Ok(()) => self.finish_backlog(keyed, round, table).await,
+            Ok(()) => self.check_backlog(keyed, round, table).await,
             failed => failed,
         };
         if keyed.maintained == table.metadata.current_snapshot_id() {
@@ -200,20 +208,37 @@ impl Writer {
         verified
     }
 
-    /// Once the partitions are in step again, compares the deletes of a backlog with the rows that came after them.
-    async fn finish_backlog(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<(), TableError> {
-        let mut offsets = Offsets::of(&table.metadata)?;
-        let backlog = offsets.keyed.as_mut().and_then(|progress| progress.backlog.take());
-        let Some(backlog) = backlog.filter(|_| round.is_in_step(&offsets)) else { return Ok(()) };
-        if !backlog.with_deletes.is_empty() {
-            let partitions = counted(backlog.with_deletes.len() as i64, "partition");
-            log(&self.name, &format!("checking the deletes of {partitions} for keys that have moved"));
-            if keyed.has_missed_deletes(self.base(table), (&self.shared.user, round), (&backlog, &offsets)).await? {
+    /// Compares the deletes of the backlog with the older rows that were synced after them.
+    async fn check_backlog(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<(), TableError> {
+        let offsets = Offsets::of(&table.metadata)?;
+        let Some(backlog) = offsets.keyed.as_ref().and_then(|it| it.backlog.as_ref()) else { return Ok(()) };
+        let Some(reached) = backlog.reached(&offsets.all(), round.cut.as_ref()) else { return Ok(()) };
+        let ranges = backlog.deletes_within(reached);
+        let count = ranges.iter().map(|(_, range)| range.end.0 - range.start.0).sum::<i64>();
+        if count as u64 >= LOGGED_ROWS {
+            log(&self.name, &format!("checking the deletes in {} for moved keys", counted(count, "offset")));
+        }
+        let source = (&*self.shared.user, round);
+        let has_duplicates = count > 0 && keyed.has_missed_deletes(self.base(table), source, ranges).await?;
+        // The result outlasts another writer's append. Two writers would otherwise keep discarding each other's.
+        for _ in 0..STEPS_MAX {
+            let mut offsets = Offsets::of(&table.metadata)?;
+            let (before, synced) = (offsets.clone(), offsets.all());
+            if !reached.is_reached(&synced) {
+                break;
+            }
+            let backlog = &mut offsets.keyed.get_or_insert_default().backlog;
+            *backlog = backlog.take().and_then(|backlog| backlog.beyond(reached, &synced, round.cut.as_ref()));
+            if has_duplicates {
                 mark_duplicates(&mut offsets);
             }
+            if offsets == before
+                || self.advance(round.topic, table, &Change { offsets: Some(offsets), ..Change::default() }).await?
+            {
+                break;
+            }
         }
-        // If another commit comes first, the next round checks again.
-        self.advance(round.topic, table, &Change { offsets: Some(offsets), ..Change::default() }).await.map(drop)
+        Ok(())
     }
 
     /// Reads the partitions whose tombstones the writer may have missed, at most once in a round. Returns the ends that

@@ -119,18 +119,17 @@ def has_rows(site: Site, source: str) -> bool:
 def moved_keys(site: Site) -> str:
     """A key's newer record is synced first, because an open transaction holds back its row in another partition."""
     created = {"op": "c", "after": {"id": 1}}
-    an_hour_ago = int(time.time() - 3600) * 1000
     for number, (mode, newer) in enumerate([("upsert", None), ("debezium", {"op": "d"}), ("debezium", created)]):
         for key, is_moved in [('{"id":1}', True), ('{"id":2}', False)]:
             topic, options = f"moved{number}_{int(is_moved)}", ("--mode", mode, *PLACE)
             site.create(topic, 2)
             site.write(topic, [plain(created, '{"id":0}')])
             # An earlier delete in the row's own partition must not hide the later one.
-            site.write(topic, [plain(None, '{"id":1}', 1, an_hour_ago)])
+            site.write(topic, [plain(None, '{"id":1}', 1)])
             producer = site.producer(transactional_id=topic)
             producer.init_transactions()
             producer.begin_transaction()
-            send(producer, topic, [plain(created, '{"id":1}', 1, an_hour_ago)])
+            send(producer, topic, [plain(created, '{"id":1}', 1)])
             site.write(topic, [plain(newer, key)])
             sync(site, topic, *options)
             producer.commit_transaction()
