@@ -181,7 +181,8 @@ impl Problem {
             ),
             Fix::DeleteOldRows => {
                 format!(
-                    "Write a tombstone to the old partition of each such key, then run `milena table dismiss {table}`."
+                    "Write a tombstone to the old partition of each moved key, unless you already have. Then run \
+                     `milena table dismiss {table}`."
                 )
             }
             Fix::Resume => format!(
