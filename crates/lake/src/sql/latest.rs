@@ -108,18 +108,19 @@ impl Share {
     /// Takes a current row or a delete, and warns if a row may have outlived its key.
     fn check_key(&self, source: &Source, key: &[u8], sighting: Sighting) {
         let topic = &source.topic.name;
-        let what = match self.duplicates.as_ref().and_then(|all| all.lock().add(key, sighting)) {
+        let (what, exception) = match self.duplicates.as_ref().and_then(|all| all.lock().add(key, sighting)) {
             None => return,
-            Some(Conflict::TwoRows(one, other)) => format!("partitions {one} and {other}"),
-            Some(Conflict::MissedDelete { row, delete }) => {
-                format!("partition {row} that a later record in partition {delete} did not delete")
-            }
+            Some(Conflict::TwoRows(one, other)) => (format!("partitions {one} and {other}"), ""),
+            Some(Conflict::MissedDelete { row, delete }) => (
+                format!("partition {row} that a later record in partition {delete} did not delete"),
+                " If that record was a tombstone for such an old row, this one is current.",
+            ),
         };
         let key = as_text(key, &mut String::new()).chars().take(KEY_SHOWN_MAX).collect::<String>();
         source.run.note(Some(format!(
             "key '{key}' of topic '{topic}' has a row in {what}, and other keys may have too\nA record only replaces \
              or deletes a row in its own partition. Adding partitions or changing the schema of the key moves keys, \
-             and leaves their old rows behind."
+             and leaves their old rows behind.{exception}"
         )));
     }
 }
@@ -165,7 +166,7 @@ pub(super) async fn share(
         mode: source.layout.mode,
         compares_text: files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed()),
         duplicates: (!has_one_partition).then(|| Arc::new(Mutex::new(duplicates))),
-        audit: Arc::new(Audit::new(source)?),
+        audit: Arc::new(Audit::new(source, has_one_partition)?),
         bytes_max: engine.limits.map_bytes / (workers + 2 * usize::from(files.is_some())),
         files,
     };
@@ -237,7 +238,9 @@ pub(super) async fn read(cluster: &Cluster, share: &Share, out: &mut Output) -> 
     }
     if let Some(table) = table {
         table.send(cluster, out).await?;
-        share.logs.iter().for_each(|log| share.audit.set_checked(log.partition));
+        if !out.is_done() {
+            share.logs.iter().for_each(|log| share.audit.set_checked(log.partition));
+        }
     }
     Ok(())
 }
@@ -252,10 +255,8 @@ async fn send(
 ) -> Result<(), SqlError> {
     let (source, mut text) = (Arc::clone(&out.source), String::new());
     entries.sort_by_cached_key(Entry::offset);
-    if share.mode == Mode::Debezium {
-        let mut records = entries.iter().map(|entry| entry.record(partition));
-        share.audit.add_rows(records.find(|record| record.value.is_some()).map(|oldest| Some(oldest.position())));
-    }
+    let oldest = entries.iter().map(|entry| entry.record(partition)).find(|record| record.value.is_some());
+    share.audit.add_rows(oldest.map(|record| Some(record.position())));
     for entry in entries {
         if out.is_done() {
             break;

@@ -31,18 +31,19 @@ struct Findings {
     tracker: Tracker,
     /// The row with the lowest offset in each partition, and under `None` whether a row is from an earlier topic.
     oldest: BTreeMap<Option<i32>, Option<Position>>,
-    /// The partitions whose change events may still show that a row is stale.
+    /// The partitions whose records may still show that a row is stale.
     unchecked: BTreeSet<i32>,
 }
 
 impl Audit {
-    pub(super) fn new(source: &Source) -> Result<Self, SqlError> {
+    pub(super) fn new(source: &Source, has_one_partition: bool) -> Result<Self, SqlError> {
         let table = source.stored.clone().filter(|stored| stored.columns.mode().is_keyed());
         let start = table.as_ref().map(|it| it.table.tracker(&it.offsets)).transpose()?.unwrap_or_default();
-        let with_events = source.topic.partitions.iter().filter(|_| source.layout.mode == Mode::Debezium);
-        let unchecked = with_events.map(|partition| partition.index).collect();
-        let findings = Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new(), unchecked });
         let (topic, partitions) = (source.topic.name.clone(), source.topic.partitions.len());
+        // Other than change events, only a key's records in another partition can show that its row is stale.
+        let is_needed = source.layout.mode == Mode::Debezium || !has_one_partition;
+        let unchecked = source.topic.partitions.iter().filter(|_| is_needed).map(|partition| partition.index).collect();
+        let findings = Mutex::new(Findings { tracker: start.clone(), oldest: BTreeMap::new(), unchecked });
         Ok(Self { topic, partitions, mode: source.layout.mode, table, start, findings })
     }
 
@@ -75,7 +76,7 @@ impl Audit {
     /// Whether the table's rows have to be passed to [`Self::add_rows`]. A keyed table has checked its own against
     /// the events that it has synced, so for such a table, all partitions must be checked first.
     pub(super) fn needs_table_rows(&self) -> bool {
-        self.mode == Mode::Debezium && (self.table.is_none() || self.findings.lock().tracker.doubts_earlier_rows())
+        self.table.is_none() || self.mode == Mode::Debezium && self.findings.lock().tracker.doubts_earlier_rows()
     }
 
     /// Takes rows of the result, as [`crate::drift::Boundary::covers`] does.

@@ -1,6 +1,6 @@
-//! Checks the change events that a scan has skipped.
+//! Checks the records that a scan has skipped.
 //!
-//! An event in one partition can show that the rows of all others are stale. A scan skips events if `LIMIT` ends it, if
+//! A record in one partition can show that the rows of others are stale. A scan skips records if `LIMIT` ends it, if
 //! a filter excludes partitions, or if the client stops fetching rows. The rows that it has returned still have to be
 //! either right or flagged, so the skipped partitions are read too, only for the [`Audit`].
 
@@ -93,9 +93,10 @@ async fn read_partitions(source: &Arc<Source>, scan: &Share, partitions: &[i32])
     // Reading an append table could take far longer than the query.
     if !with_table.is_empty() && source.stored.as_ref().is_some_and(|stored| !stored.columns.mode().is_keyed()) {
         source.run.note(Some(format!(
-            "the result for topic '{}' may be stale: the query skipped events that only its append table has\nRun \
-             `milena table sync` with --mode debezium to keep a table of the current rows.",
-            source.topic.name
+            "the result for topic '{}' may be stale: the query skipped records that only its append table has\nRun \
+             `milena table sync` with --mode {} to keep a table of the current rows.",
+            source.topic.name,
+            scan.mode.name()
         )));
     }
 

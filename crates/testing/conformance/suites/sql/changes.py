@@ -133,6 +133,8 @@ def skipped_partitions(site: Site) -> None:
         for place in [(), table]:
             expect(f"before {warning}", [len(rows) for rows in site.results(queries, *place)], [1, 2])
         site.write(topic, events)
+        if "partitions 0 and 2" in warning:
+            queries += [query.replace("id FROM debezium", "op FROM latest") for query in queries]
         for place in [(), table]:
             for query in queries:
                 expect_in(f"{query} {place}", warning, site.answer(query, *place)[1])
@@ -163,6 +165,8 @@ def unread_append_table(site: Site) -> None:
     site.run("topic", "trim", "outrun", "--partition", "1", "--all", "--yes")
     warnings = site.answer("SELECT id FROM debezium.outrun LIMIT 1", "--warehouse", "outrun")[1]
     expect_in("an append table with LIMIT", "may be stale", warnings)
+    warnings = site.answer("SELECT op FROM latest.outrun WHERE kafka_partition = 0", "--warehouse", "outrun")[1]
+    expect_in("an append table with a filter", "may be stale", warnings)
     warnings = site.answer("SELECT id FROM debezium.outrun", "--warehouse", "outrun")[1]
     expect(f"a full scan: {warnings}", ("partitions 0 and 1" in warnings, "skipped" in warnings), (True, False))
 

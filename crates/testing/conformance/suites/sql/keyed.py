@@ -135,8 +135,8 @@ def moved_keys(site: Site) -> str:
             producer.commit_transaction()
             until("the transaction is visible", partial(has_rows, site, f"{topic} WHERE kafka_partition = 1"))
 
-            query = f"FROM latest.{topic}" if mode == "upsert" else f"FROM debezium.{topic} WHERE kafka_partition = 1"
-            warnings = site.answer(f"SELECT kafka_key {query}", *PLACE)[1]
+            schema = "latest" if mode == "upsert" else mode
+            warnings = site.answer(f"SELECT kafka_key FROM {schema}.{topic} WHERE kafka_partition = 1", *PLACE)[1]
             expect(f"{topic} in SQL: {warnings}", "has a row in partition 1" in warnings, is_moved)
             sync(site, topic, *options)
             causes = [problem["cause"] for problem in listed(site, f"{topic}_latest", *PLACE)["problems"]]
