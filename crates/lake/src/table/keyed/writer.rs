@@ -220,7 +220,7 @@ impl Writer {
         }
         let source = (&*self.shared.user, round);
         let has_duplicates = count > 0 && keyed.has_missed_deletes(self.base(table), source, ranges).await?;
-        // The result outlasts another writer's append. Two writers would otherwise keep discarding each other's.
+        // The result is still valid after another writer's append. Discarding it could starve both writers.
         for _ in 0..STEPS_MAX {
             let mut offsets = Offsets::of(&table.metadata)?;
             let (before, synced) = (offsets.clone(), offsets.all());
