@@ -107,8 +107,10 @@ impl Mark {
             (Mode::Debezium, Cause::SkippedRecords) => Fix::SetKeyColumns,
             (Mode::Debezium, Cause::UndecodableKey) => Fix::InspectErrors,
             (Mode::Debezium, _) => Fix::Snapshot,
-            (Mode::Upsert, Cause::LostRecords | Cause::Failover | Cause::TopicReplaced) => Fix::Rebuild,
-            (Mode::Upsert, Cause::KeyInTwoPartitions) => Fix::DeleteOldRows,
+            (Mode::Upsert, Cause::LostRecords | Cause::Failover | Cause::TopicReplaced | Cause::UncheckedKeys) => {
+                Fix::Rebuild
+            }
+            (Mode::Upsert, Cause::KeyInTwoPartitions | Cause::MissedTombstones) => Fix::DeleteOldRows,
             (Mode::Append, Cause::Failover) => Fix::Prune,
             _ => Fix::Dismiss,
         }
@@ -191,14 +193,6 @@ impl Drift {
     pub(crate) fn mark_rows(&mut self, cause: Cause, at: Position) {
         self.mark(cause, at);
         self.has_stale_rows |= Mark { cause, at }.leaves_stale_rows();
-    }
-
-    /// A key has a row in one partition and a record in another, somewhere before these ends.
-    pub(crate) fn mark_duplicates(&mut self, ends: impl Iterator<Item = Position>) {
-        // A snapshot writes such keys to their new partitions, and pruning then deletes their old rows.
-        if !self.has_stale_rows || self.snapshots.latest().is_none() {
-            ends.for_each(|end| self.mark_rows(Cause::KeyInTwoPartitions, end));
-        }
     }
 
     /// Keeps only what is known about the source tables and the columns.
@@ -292,6 +286,11 @@ impl Drift {
             boundary.schema_changes.extend(mark.is_schema_change().then_some(mark.at));
         }
         boundary
+    }
+
+    /// The rows from before the latest snapshot, while they are reported as stale.
+    pub(crate) fn repair_boundary(&self) -> Option<Boundary> {
+        self.snapshots.latest().filter(|_| self.has_stale_rows).map(|snapshot| self.boundary_of(&snapshot))
     }
 
     fn boundary_of(&self, snapshot: &Snapshot<'_>) -> Boundary {

@@ -6,7 +6,7 @@
 //! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
 //!   that.
 //! - `latest`: the current row of each key. `stored`: what an Iceberg table has. `deleted`: tables that have
-//!   outlived their topic. `replay`: the keys that a table has synced.
+//!   outlived their topic.
 //! - `dialect`: decimals, casts, the case of names, and PostgreSQL's rules.
 //! - `doubles`, `envelopes`: fallbacks for queries that were written for earlier releases.
 //! - [`follow`]: a query on each range of new records.
@@ -29,7 +29,6 @@ mod memory;
 mod names;
 mod panics;
 mod ranges;
-mod replay;
 mod run;
 mod sampling;
 mod scan;
@@ -51,7 +50,6 @@ pub(crate) use engine::{DATABASE, Engine};
 pub(crate) use error::SqlError;
 pub(crate) use names::named;
 pub(crate) use panics::isolated;
-pub(crate) use replay::Replay;
 pub(crate) use run::{Log, Progress, Warning, held_back, high_watermarks, logs};
 pub(crate) use schemas::Access;
 pub(crate) use snapshot::Snapshot;

@@ -78,7 +78,7 @@ pub(crate) use self::{
     convert::{Conversion, Converter, Registry, has_envelopes},
     deletes::Deleted,
     error::TableError,
-    keyed::table_name,
+    keyed::{KeySource, SyncedKey, table_name},
     manifests::{Entry, Manifests},
     offsets::{DROPPED_BEFORE, Offsets},
     read::Reader,

@@ -34,6 +34,7 @@ pub enum Cause {
     ColumnTypeChanged,
     KeyChanged,
     KeyInTwoPartitions,
+    UncheckedKeys,
     KeyReused,
     UndecodableKey,
     SkippedRecords,
@@ -126,6 +127,9 @@ impl Cause {
             Self::KeyChanged => "the key's columns changed, so new events do not replace older rows",
             Self::KeyInTwoPartitions => {
                 "a key has a row in one partition and a record in another, which does not replace that row"
+            }
+            Self::UncheckedKeys => {
+                "a file of its recently deleted keys is missing or unreadable, so it cannot check for moved keys"
             }
             Self::KeyReused => "an update gave a row the key of another row, whose delete event then removed it",
             Self::UndecodableKey => "a key could not be decoded with its schema, so it did not replace its older row",

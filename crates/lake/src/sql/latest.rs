@@ -10,14 +10,17 @@
 //!
 //! - `reader` goes through the logs of one thread, `partition` fills a map from one, and `kept` stores maps.
 //! - `audit` warns if the rows may differ from their source, and `unread` gives it what a scan has skipped.
+//! - `moved_keys` warns of keys in two partitions. `duplicates` compares them, and uses `spill` if they do not fit.
 
 mod audit;
 mod duplicates;
 mod kept;
 mod map;
+mod moved_keys;
 mod nulls;
 mod partition;
 mod reader;
+mod spill;
 mod superseded;
 mod table;
 #[cfg(test)]
@@ -28,14 +31,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use client::Cluster;
 use datafusion::{catalog::Session, logical_expr::Expr};
-use parking_lot::Mutex;
 use protocol::types::Offset;
 use registry::codec::Part;
 
 use self::{
     audit::Audit,
-    duplicates::{Conflict, Duplicates, Sighting},
+    duplicates::Sighting,
     map::{Entry, Keys},
+    moved_keys::MovedKeys,
     reader::Reader,
     superseded::KeyHash,
     table::{Files, TableRows},
@@ -50,12 +53,10 @@ use super::{
     schemas::Access,
 };
 use crate::rows::{
+    Headers,
     change::{Mode, UNDECODABLE_KEY},
-    decode::{Decoder, as_text},
+    decode::{Decoder, Record},
 };
-
-/// How many characters of a key a warning repeats.
-const KEY_SHOWN_MAX: usize = 100;
 
 /// The part of the memory for maps that is used to find keys in two partitions.
 const DUPLICATES_DIVISOR: usize = 16;
@@ -70,8 +71,8 @@ pub(super) struct Share {
     mode: Mode,
     /// Whether keys are compared as `kafka_key` shows them, because an append table does not have their bytes.
     compares_text: bool,
-    /// Shared by all threads of a scan. `None` if the topic has a single partition.
-    duplicates: Option<Arc<Mutex<Duplicates>>>,
+    /// `None` if the topic has a single partition.
+    moved_keys: Option<Arc<MovedKeys>>,
     audit: Arc<Audit>,
     /// The memory for a map that is not kept, and as much again for the rows of the table.
     bytes_max: usize,
@@ -83,45 +84,27 @@ impl Share {
         self.files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed())
     }
 
-    /// Passes an entry to [`Self::check_key`], and returns its key in the form that the table has.
-    async fn check_entry<'a>(
+    /// Passes a current row or a delete to [`MovedKeys`], and returns its key in the form that the table has.
+    async fn check_record<'a, 'b: 'a>(
         &self,
         source: &Source,
-        (partition, entry): (i32, &'a Entry),
+        (record, mut key): (&Record<'b, impl Headers<'b>>, &'a [u8]),
         decoder: &mut Decoder,
         text: &'a mut String,
     ) -> Result<&'a [u8], SqlError> {
-        let (record, mut key) = (entry.record(partition), entry.key());
         if self.compares_text {
-            source.prepare(&record, Part::Key, decoder).await?;
+            source.prepare(record, Part::Key, decoder).await?;
             // The writer of the table could decode it.
             if source.access == Access::Denied && record.framed(Part::Key).is_some() {
                 warn_of_undecodable_keys(source);
             }
-            key = superseded::key_text(self.mode, &record, decoder, text);
+            key = superseded::key_text(self.mode, record, decoder, text);
         }
-        let is_live = record.value.is_some();
-        self.check_key(source, key, Sighting { partition, timestamp: record.timestamp, is_live });
+        if let Some(moved_keys) = &self.moved_keys {
+            let Record { partition, timestamp, value, .. } = *record;
+            moved_keys.add(source, key, Sighting { partition, timestamp, is_live: value.is_some() });
+        }
         Ok(key)
-    }
-
-    /// Takes a current row or a delete, and warns if a row may have outlived its key.
-    fn check_key(&self, source: &Source, key: &[u8], sighting: Sighting) {
-        let topic = &source.topic.name;
-        let (what, exception) = match self.duplicates.as_ref().and_then(|all| all.lock().add(key, sighting)) {
-            None => return,
-            Some(Conflict::TwoRows(one, other)) => (format!("partitions {one} and {other}"), ""),
-            Some(Conflict::MissedDelete { row, delete }) => (
-                format!("partition {row} that a later record in partition {delete} did not delete"),
-                " If that record was a tombstone for such an old row, this one is current.",
-            ),
-        };
-        let key = as_text(key, &mut String::new()).chars().take(KEY_SHOWN_MAX).collect::<String>();
-        source.run.note(Some(format!(
-            "key '{key}' of topic '{topic}' has a row in {what}, and other keys may have too\nA record only replaces \
-             or deletes a row in its own partition. Adding partitions or changing the schema of the key moves keys, \
-             and leaves their old rows behind.{exception}"
-        )));
     }
 }
 
@@ -158,14 +141,14 @@ pub(super) async fn share(
     let engine = &source.run.user.engine;
     let is_lookup = keys.is_some() && engine.kept.is_some();
     let workers = if is_lookup { 1 } else { workers }.min(logs.len()).max(usize::from(files.is_none()));
-    let duplicates = Duplicates::new(engine.limits.map_bytes / DUPLICATES_DIVISOR / duplicates::KEY_BYTES);
     let has_one_partition = source.topic.partitions.len() == 1 && !is_resumed;
     let share = Share {
         logs: with_table,
         keys,
         mode: source.layout.mode,
         compares_text: files.as_ref().is_some_and(|files| !files.stored.columns.mode().is_keyed()),
-        duplicates: (!has_one_partition).then(|| Arc::new(Mutex::new(duplicates))),
+        moved_keys: (!has_one_partition)
+            .then(|| Arc::new(MovedKeys::new(engine.limits.map_bytes / DUPLICATES_DIVISOR))),
         audit: Arc::new(Audit::new(source, has_one_partition)?),
         bytes_max: engine.limits.map_bytes / (workers + 2 * usize::from(files.is_some())),
         files,
@@ -242,6 +225,9 @@ pub(super) async fn read(cluster: &Cluster, share: &Share, out: &mut Output) -> 
             share.logs.iter().for_each(|log| share.audit.set_checked(log.partition));
         }
     }
+    if share.audit.unchecked().is_empty() {
+        unread::check(&source, share).await;
+    }
     Ok(())
 }
 
@@ -261,11 +247,11 @@ async fn send(
         if out.is_done() {
             break;
         }
-        let key = share.check_entry(&source, (partition, &entry), &mut out.decoder, &mut text).await?;
+        let record = entry.record(partition);
+        let key = share.check_record(&source, (&record, entry.key()), &mut out.decoder, &mut text).await?;
         if let Some(table) = &mut table {
             table.supersede(KeyHash::new(partition, key), out).await?;
         }
-        let record = entry.record(partition);
         if record.value.is_some() {
             out.push(&record).await?;
         }

@@ -277,7 +277,7 @@ impl<'a> Append<'a> {
                         self.provisional.observe(record.position(), change, &event);
                     }
                     has_row = matches!(change, change::Change::Upsert(_));
-                    changes.push(partition, record.offset, change, event.has_old_key);
+                    changes.push(record.position(), change, event.has_old_key);
                     if let change::Change::Upsert(key) = change
                         && self.provisional.needs_key_check(record.position())
                     {

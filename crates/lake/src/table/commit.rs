@@ -50,6 +50,8 @@ pub(super) struct Change {
     pub(super) needs_same_files: bool,
     /// How many live rows of a keyed table it replaces or deletes. Only the log shows this.
     pub(super) deleted_rows: u64,
+    /// A new file of deleted keys, which only `offsets` lists.
+    pub(super) key_file: Option<String>,
     /// Manifests that become one.
     pub(super) joined: BTreeSet<String>,
     pub(super) columns: Option<Columns>,
@@ -70,7 +72,8 @@ pub(super) struct Base<'a> {
 impl Change {
     /// Deletes its files. No snapshot may have them.
     pub(super) async fn discard(&self, table: &Table) {
-        let urls = self.added.iter().map(|(_, file)| file.file_path().to_owned()).collect::<Vec<_>>();
+        let urls = self.added.iter().map(|(_, file)| file.file_path().to_owned());
+        let urls = urls.chain(self.key_file.clone()).collect::<Vec<_>>();
         // The sweep gets the rest.
         _ = delete_all(&*table.store, &urls).await;
     }
@@ -107,7 +110,8 @@ impl Change {
                 return Ok(false);
             }
             let updates = self.updates(table, &listing, id).await?;
-            if !self.added.is_empty() && super::now() - self.begun > SWEPT_AFTER_MS / 2 {
+            let has_files = !self.added.is_empty() || self.key_file.is_some();
+            if has_files && super::now() - self.begun > SWEPT_AFTER_MS / 2 {
                 return Ok(false);
             }
             let parent = table.metadata.current_snapshot_id();

@@ -8,10 +8,10 @@ use std::{collections::BTreeMap, io, sync::Arc};
 use datafusion::{
     arrow::{
         array::{Array as _, AsArray as _, Int64Array, RecordBatch, StringArray},
-        datatypes::{DataType, Field, Int64Type, Schema, SchemaRef},
+        datatypes::{DataType, Int64Type, Schema, SchemaRef},
     },
     parquet::{
-        arrow::{ArrowWriter, PARQUET_FIELD_ID_META_KEY, arrow_writer::ArrowWriterOptions},
+        arrow::{ArrowWriter, arrow_writer::ArrowWriterOptions},
         basic::{Compression, ZstdLevel},
         file::properties::{EnabledStatistics, WriterProperties},
     },
@@ -22,7 +22,11 @@ use iceberg::{
 };
 use roaring::RoaringBitmap;
 
-use super::{Entry, Reader, Table, TableError, catalog::DATA, read::BATCH_BYTES};
+use super::{
+    Entry, Reader, Table, TableError,
+    catalog::DATA,
+    read::{BATCH_BYTES, field_with_id},
+};
 use crate::rows::layout::Meta;
 
 const BATCH_ROWS: usize = 4096;
@@ -153,10 +157,8 @@ impl Deleted {
 }
 
 fn schema() -> SchemaRef {
-    let column = |name: &str, of: DataType, id: i32| {
-        Field::new(name, of, false).with_metadata([(PARQUET_FIELD_ID_META_KEY.to_owned(), id.to_string())].into())
-    };
-    Arc::new(Schema::new(vec![column("file_path", DataType::Utf8, PATH_ID), column("pos", DataType::Int64, POS_ID)]))
+    let path = field_with_id("file_path", DataType::Utf8, PATH_ID);
+    Arc::new(Schema::new(vec![path, field_with_id("pos", DataType::Int64, POS_ID)]))
 }
 
 fn checked(position: i64, deletes: &Entry) -> Result<u32, TableError> {

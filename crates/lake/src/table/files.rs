@@ -14,7 +14,10 @@ use datafusion::{
         arrow::{ArrowWriter, arrow_writer::ArrowWriterOptions},
         basic::{Compression, ZstdLevel},
         errors::ParquetError,
-        file::properties::{EnabledStatistics, WriterProperties},
+        file::{
+            metadata::ParquetMetaData,
+            properties::{EnabledStatistics, WriterProperties},
+        },
     },
 };
 use iceberg::spec::{DataContentType, DataFile, DataFileBuilder, DataFileFormat, PartitionSpecRef, Schema, Struct};
@@ -55,10 +58,37 @@ pub(super) fn temporary(error: impl Into<TableError>) -> TableError {
         TableError::Store(error) => {
             let text =
                 format!("cannot write a temporary file: {error}; set TMPDIR to a directory with more free disk space");
-            TableError::Store(std::io::Error::new(error.kind(), text))
+            // Not the original kind, which callers would attribute to a file of the table.
+            TableError::Store(std::io::Error::other(text))
         }
         other => other,
     }
+}
+
+pub(super) fn parquet_writer(schema: SchemaRef) -> Result<ArrowWriter<SpooledTempFile>, TableError> {
+    let properties = WriterProperties::builder()
+        .set_compression(Compression::ZSTD(ZstdLevel::default()))
+        .set_statistics_enabled(EnabledStatistics::Chunk)
+        .set_column_dictionary_enabled(Meta::Offset.name().into(), false)
+        .set_column_dictionary_enabled(Meta::KeyBytes.name().into(), false);
+    let options = ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
+    Ok(ArrowWriter::try_new_with_options(SpooledTempFile::new(SPOOLED_BYTES), schema, options)?)
+}
+
+/// Completes a file and stores it. Returns its footer and its size.
+pub(super) async fn upload(
+    table: &Table,
+    url: &str,
+    mut writer: ArrowWriter<SpooledTempFile>,
+) -> Result<(ParquetMetaData, u64), TableError> {
+    let (footer, size) = (writer.finish().map_err(temporary)?, writer.bytes_written() as u64);
+    let mut bytes = std::mem::replace(writer.inner_mut(), SpooledTempFile::new(0));
+    if bytes.stream_position().map_err(temporary)? != size {
+        return Err(ParquetError::General("a new file is incomplete".to_owned()).into());
+    }
+    bytes.rewind().map_err(temporary)?;
+    table.store.write(url, Box::new(bytes)).await?;
+    Ok((footer, size))
 }
 
 impl Files {
@@ -123,25 +153,13 @@ impl Files {
         if self.open.len() >= OPEN_MAX {
             self.close_oldest().await?;
         }
-        let properties = WriterProperties::builder()
-            .set_compression(Compression::ZSTD(ZstdLevel::default()))
-            .set_statistics_enabled(EnabledStatistics::Chunk)
-            .set_column_dictionary_enabled(Meta::Offset.name().into(), false)
-            .set_column_dictionary_enabled(Meta::KeyBytes.name().into(), false);
-        let options = ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
-        Ok(ArrowWriter::try_new_with_options(SpooledTempFile::new(SPOOLED_BYTES), Arc::clone(&self.arrow), options)?)
+        parquet_writer(Arc::clone(&self.arrow))
     }
 
     async fn close_oldest(&mut self) -> Result<(), TableError> {
-        let Some((partition, mut writer)) = self.open.shift_remove_index(0) else { return Ok(()) };
-        let footer = writer.finish().map_err(temporary)?;
-        let (url, size) = (self.table.new_file(DATA, "parquet")?, writer.bytes_written() as u64);
-        let mut bytes = std::mem::replace(writer.inner_mut(), SpooledTempFile::new(0));
-        if bytes.stream_position().map_err(temporary)? != size {
-            return Err(ParquetError::General("a new file is incomplete".to_owned()).into());
-        }
-        bytes.rewind().map_err(temporary)?;
-        self.table.store.write(&url, Box::new(bytes)).await?;
+        let Some((partition, writer)) = self.open.shift_remove_index(0) else { return Ok(()) };
+        let url = self.table.new_file(DATA, "parquet")?;
+        let (footer, size) = upload(&self.table, &url, writer).await?;
         let mut file = DataFileBuilder::default();
         file.content(DataContentType::Data).file_format(DataFileFormat::Parquet).file_path(url);
         file.partition_spec_id(self.spec.spec_id()).partition(partition);

@@ -5,15 +5,17 @@
 //!
 //! - `changes`: the keys that one commit changes. `index`: where a data file has them.
 //! - [`Keyed`] turns both into delete files. `writer` has the steps that a keyed table adds to a sync.
-//! - `backlog` tracks the deletes that may be synced before a row in another partition. `missed_deletes` checks them.
+//! - `duplicates` finds the keys that are in two partitions. `deleted_keys` remembers recent deletes for it, in
+//!   `key_files`.
 //! - `snapshot_keys` finds the keys that Debezium's snapshots repeat.
 //! - `stale` finds the rows that may differ from their source.
 //! - `tombstones` repairs a table whose writer was away for longer than the topic keeps its tombstones.
 
-mod backlog;
 mod changes;
+mod deleted_keys;
+mod duplicates;
 mod index;
-mod missed_deletes;
+mod key_files;
 mod snapshot_keys;
 mod stale;
 mod tombstones;
@@ -31,28 +33,32 @@ use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
 use tools_common::human::counted;
 
-use self::{
-    backlog::Backlog,
-    changes::{KeyHasher, LastOffsets},
-    index::{Index, PageFile},
-    stale::Selected,
-};
+pub(crate) use self::key_files::{KeySource, SyncedKey};
 pub(super) use self::{
-    backlog::Cut,
     changes::Changes,
     stale::Selection,
     tombstones::{Retained, Verification},
     writer::Round,
 };
+use self::{
+    changes::{KeyHasher, LastOffsets},
+    deleted_keys::DeletedKeys,
+    index::{Index, PageFile},
+    stale::Selected,
+};
 use super::{
     Entry, Offsets, Table, TableError,
     commit::{Base, Change},
     deletes::{self, DeleteFiles},
+    read,
     stored_rows::{StoredRow, positions_where, row_count},
     sync::log,
     upkeep::{Sizes, delete_all},
 };
-use crate::{drift::Tracker, rows::change::Mode};
+use crate::{
+    drift::Tracker,
+    rows::{change::Mode, layout::Meta},
+};
 
 /// The table property with the mode. An append-only table does not have it.
 pub(super) const MODE: &str = "milena.mode";
@@ -113,8 +119,11 @@ pub(crate) struct Progress {
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
     pub(crate) unverified: BTreeSet<i32>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) backlog: Option<Backlog>,
+    /// How many partitions the topic had at the first commit that recorded it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_partition_count: Option<usize>,
+    #[serde(default, skip_serializing_if = "DeletedKeys::is_empty")]
+    pub(super) deleted_keys: DeletedKeys,
     /// The partition and offset of a truncate event that cannot be applied. The table never advances again, not even
     /// after the topic has lost the event.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -129,7 +138,12 @@ impl Progress {
 
     /// For a re-created topic.
     pub(super) fn resumed(&self) -> Self {
-        Self { unverified: BTreeSet::new(), backlog: None, ..self.clone() }
+        Self {
+            unverified: BTreeSet::new(),
+            first_partition_count: None,
+            deleted_keys: DeletedKeys::default(),
+            ..self.clone()
+        }
     }
 }
 
@@ -151,8 +165,8 @@ impl Resources {
         (4 * sizes.row_group).min(32 << 20)
     }
 
-    pub(super) fn changes(&self) -> Changes {
-        Changes::new(self.hasher.clone(), Self::changes_bytes(self.sizes))
+    pub(super) fn changes(&self, partitions: usize) -> Changes {
+        Changes::new(self.hasher.clone(), Self::changes_bytes(self.sizes), partitions)
     }
 
     #[cfg(test)]
@@ -168,11 +182,13 @@ struct KnownDeletes {
     positions: RoaringBitmap,
 }
 
-/// What a writer knows about the data files of one table, by their paths.
+/// What a writer knows about the files of one table, by their paths.
 #[derive(Debug)]
 pub(super) struct Keyed {
     resources: Resources,
     indexes: BTreeMap<Arc<str>, Index>,
+    /// Those of the key files that a commit has needed.
+    key_indexes: BTreeMap<String, Index>,
     deletes: BTreeMap<Arc<str>, KnownDeletes>,
     selected: Selected,
     /// The last snapshot that needed no maintenance.
@@ -188,16 +204,19 @@ pub(super) struct Keyed {
 pub(super) struct Conflicts {
     /// A key is live in one partition, and has changed in another.
     pub(super) has_duplicates: bool,
+    /// A key file cannot be read, so such a key could go unnoticed.
+    pub(super) has_lost_deletes: bool,
     /// An update may have moved a row to the key of a live row.
     pub(super) reused_keys: LastOffsets,
 }
 
 impl Keyed {
     pub(super) fn new(resources: Resources) -> Self {
-        let (indexes, deletes, selected) = Default::default();
+        let (indexes, key_indexes, deletes, selected) = Default::default();
         Self {
             resources,
             indexes,
+            key_indexes,
             deletes,
             selected,
             maintained: None,
@@ -217,9 +236,9 @@ impl Keyed {
         if rows >= LOGGED_ROWS {
             log(&table.name, &format!("indexing the keys of {}", counted(rows as i64, "row")));
         }
-        let Resources { hasher, pages, sizes } = &self.resources;
+        let schema = read::columns(table, &[Meta::Partition.name(), Meta::KeyBytes.name()])?;
         for file in missing {
-            let index = Index::build(table, file, hasher, Arc::clone(pages), 2 * sizes.row_group).await?;
+            let index = Index::build(table, file, &schema, &self.resources).await?;
             self.indexes.insert(Arc::clone(&file.path), index);
         }
         Ok(())
@@ -235,7 +254,8 @@ impl Keyed {
     ) -> Result<Conflicts, TableError> {
         let (table, mut latest, files) = (base.table, changes.finish(), base.manifests.files(base.table).await?);
         let (existing, mut stale) = (DeleteFiles::new(&files), Vec::new());
-        let (mut has_duplicates, mut replaces_live_row) = (latest.keys.has_duplicates(), false);
+        let (mut duplicated, mut replaces_live_row) = (Vec::new(), false);
+        let offsets = change.offsets.as_mut().expect("an append has offsets");
         latest.snapshot_keys.check_commit(tracker);
         if latest.is_truncated {
             for file in files.iter().filter(|file| file.is_data()) {
@@ -244,14 +264,13 @@ impl Keyed {
             }
         } else if !latest.keys.is_empty() {
             self.index(table, &files).await?;
-            let offsets = change.offsets.as_ref().expect("an append has offsets");
             for file in files.iter().filter(|file| file.is_data()) {
                 let index = &self.indexes[&file.path];
                 let (affected, replaced) = (index.find(&latest.keys)?, index.find(&latest.moved)?.deleted);
-                let duplicated = affected.duplicated - &affected.deleted;
-                if !duplicated.is_empty() || !replaced.is_empty() {
+                let elsewhere = affected.duplicated - &affected.deleted;
+                if !elsewhere.is_empty() || !replaced.is_empty() {
                     let deleted = &self.known_deletes(table, file, &existing).await?.positions;
-                    has_duplicates |= !duplicated.is_subset(deleted);
+                    duplicated.push((file, elsewhere - deleted));
                     replaces_live_row |= !replaced.is_subset(deleted);
                 }
                 let (changed, hasher) = ((file, &affected.deleted), &self.resources.hasher);
@@ -274,9 +293,18 @@ impl Keyed {
         }
         let mut reused_keys = std::mem::take(&mut latest.reused_keys);
         reused_keys.extend(latest.moved.keys.iter().filter(|_| replaces_live_row));
+        if let Some(boundary) = tracker.clone().finish().0.repair_boundary() {
+            self.exclude_stale((table, offsets, &files), boundary, &mut latest.keys, &mut duplicated).await?;
+        }
+        let has_duplicates = latest.keys.has_duplicates() || duplicated.iter().any(|(_, rows)| !rows.is_empty());
+        let mut conflicts = Conflicts { has_duplicates, has_lost_deletes: false, reused_keys };
+        let deleted_keys = &mut offsets.keyed.get_or_insert_default().deleted_keys;
+        self.check_deleted_keys(table, deleted_keys, &latest.keys, &mut conflicts).await?;
+        let new_deletes = std::mem::take(&mut latest.deletes);
         drop(latest);
+        change.key_file = self.store_deleted_keys(table, deleted_keys, new_deletes).await?;
         self.delete(table, &existing, stale, change).await?;
-        Ok(Conflicts { has_duplicates, reused_keys })
+        Ok(conflicts)
     }
 
     /// The deleted rows of a data file. It reads only the delete files that it has not seen.

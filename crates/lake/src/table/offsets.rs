@@ -2,7 +2,7 @@
 //!
 //! Pure: no IO, no clock, no randomness.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use client::consumer::OffsetAndEpoch;
 use iceberg::spec::{SnapshotRef, TableMetadata};
@@ -125,6 +125,13 @@ impl Offsets {
             .or(Some(metadata.properties()))
             .and_then(Self::parse)
             .ok_or_else(|| TableError::Invalid(format!("the table's {OFFSETS} property is missing or corrupt")))
+    }
+
+    /// The URLs of the files of deleted keys that the table's properties or any of its snapshots list.
+    pub(super) fn key_files(metadata: &TableMetadata) -> BTreeSet<String> {
+        let summaries = metadata.snapshots().map(|snapshot| &snapshot.summary().additional_properties);
+        let progress = summaries.chain([metadata.properties()]).filter_map(|texts| Self::parse(texts)?.keyed);
+        progress.flat_map(|progress| progress.deleted_keys.paths().map(str::to_owned).collect::<Vec<_>>()).collect()
     }
 
     fn parse(texts: &HashMap<String, String>) -> Option<Self> {

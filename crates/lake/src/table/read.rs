@@ -9,12 +9,12 @@ use datafusion::{
         array::{BooleanArray, BooleanBufferBuilder, RecordBatch},
         buffer::BooleanBuffer,
         compute::filter_record_batch,
-        datatypes::SchemaRef,
+        datatypes::{DataType, Field, SchemaRef},
     },
     object_store::coalesce_ranges,
     parquet::{
         arrow::{
-            ParquetRecordBatchStreamBuilder, ProjectionMask,
+            PARQUET_FIELD_ID_META_KEY, ParquetRecordBatchStreamBuilder, ProjectionMask,
             arrow_reader::ArrowReaderOptions,
             async_reader::{AsyncFileReader, ParquetRecordBatchStream},
         },
@@ -69,6 +69,11 @@ pub(super) fn columns(table: &Table, names: &[&str]) -> Result<SchemaRef, TableE
     let all = iceberg::arrow::schema_to_arrow_schema(table.metadata.current_schema())?;
     let indexes = names.iter().map(|name| all.index_of(name)).collect::<Result<Vec<_>, _>>()?;
     Ok(Arc::new(all.project(&indexes)?))
+}
+
+/// A required column of a file that does not have the table's schema.
+pub(super) fn field_with_id(name: &str, of: DataType, id: i32) -> Field {
+    Field::new(name, of, false).with_metadata([(PARQUET_FIELD_ID_META_KEY.to_owned(), id.to_string())].into())
 }
 
 impl Reader {

@@ -26,6 +26,7 @@ use super::{
     catalog::{CommitError, NewTable},
     locations, retention,
     store::Stores,
+    upkeep::delete_all,
 };
 
 /// A catalog that never ends its list must not fill the memory.
@@ -221,7 +222,12 @@ impl Catalog for Rest {
             Err(refusal @ Failure { status: Some(400 | 403), .. }) => {
                 Ok(self.session.call(Method::DELETE, &keep, None).await.map(|_| Some(refusal.into()))?)
             }
-            purged => Ok(purged.map(|_| None)?),
+            purged => {
+                purged?;
+                // A catalog may purge only the files that manifests list. It may also have revoked our access.
+                _ = delete_all(&*table.store, &table.own_key_files()).await;
+                Ok(None)
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ mod faults;
 mod history;
 mod keyed;
 mod memory;
+mod moved_keys;
 mod released;
 mod renames;
 mod retention;

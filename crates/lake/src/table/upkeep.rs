@@ -13,7 +13,7 @@ use iceberg::{
 };
 
 use super::{
-    Columns, DROPPED_BEFORE, Deleted, Entry, Reader, Table, TableError,
+    Columns, DROPPED_BEFORE, Deleted, Entry, Offsets, Reader, Table, TableError,
     catalog::{CommitError, DATA, METADATA},
     commit::{Base, Change},
     deletes::DeleteFiles,
@@ -213,7 +213,7 @@ pub(super) async fn sweep(base: Base<'_>, now: i64) -> Result<usize, TableError>
         return Ok(0);
     };
     let name = |url: &str| url.rsplit('/').next().unwrap_or(url).to_owned();
-    let mut used = BTreeSet::new();
+    let mut used = Offsets::key_files(&table.metadata).iter().map(|url| name(url)).collect::<BTreeSet<_>>();
     for snapshot in table.metadata.snapshots() {
         used.insert(name(snapshot.manifest_list()));
         for manifest in manifests::list(&table, snapshot).await? {

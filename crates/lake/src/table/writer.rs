@@ -299,7 +299,7 @@ impl Writer {
             }
             is_first = false;
             let source = Source { user, topic, access };
-            let mut changes = keyed.is_some().then(|| self.shared.keyed.changes());
+            let mut changes = keyed.is_some().then(|| self.shared.keyed.changes(topic.partitions.len()));
             let mut append = Append::new(source, table, self.shared.sizes, decoder, changes.as_mut())?;
             let read = self.read(&mut append, cluster, &mut logs, &mut failure).await;
             let (mut change, tracker) = append.finish(read).await?;

@@ -3,7 +3,7 @@
 //! A [`Change`] says which key a record has. A query names keys as `kafka_key` shows them.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::BTreeSet,
     hash::BuildHasher as _,
     sync::{Arc, LazyLock},
 };
@@ -25,9 +25,6 @@ const ENTRY_OVERHEAD: usize = 16 + 16 + 32;
 
 /// Passes end here: a share of keys this small that does not fit has no chance.
 const HALVINGS_MAX: u32 = 16;
-
-/// How many deletes a map remembers to detect those that missed a row in another partition.
-const DELETES_MAX: usize = 1024;
 
 pub(super) fn hash(bytes: &[u8]) -> u64 {
     // Producers choose the keys, so they must not know the hashes.
@@ -122,7 +119,7 @@ impl Keys {
 }
 
 /// The keys whose hashes have `value` in `bits` of their bits.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Hashes {
     bits: u32,
     value: u64,
@@ -153,8 +150,8 @@ pub(super) struct Map {
     has_undecoded: bool,
     /// Whether a table has older rows. Then a key without a row keeps an entry without a value, to hide its old row.
     follows_table: bool,
-    /// Otherwise only the last deletes keep such an entry. These are their hashes and offsets, the oldest first.
-    deletes: VecDeque<(u64, i64)>,
+    /// Whether deletes keep such an entry anyway, because later queries compare them with the rows of other partitions.
+    pub(super) keeps_deletes: bool,
     /// While it is set, a key that the query does not need also gets such an entry, so that a repeat can be found.
     pub(super) keeps_all_keys: bool,
     pub(super) is_truncated: bool,
@@ -171,27 +168,26 @@ impl Map {
 
     /// A table that grows is there twice for a moment.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
-            + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
-            + self.deletes.capacity() * size_of::<(u64, i64)>()
+        self.bytes + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
     }
 
     /// Takes the next record. `decoded` is there if the key of the change has a schema, and has the text if that
-    /// decodes it.
-    pub(super) fn put<'a>(
+    /// decodes it. Returns the key if the record is a wanted delete that leaves no entry.
+    pub(super) fn put<'a, 'k>(
         &mut self,
         record: &Record<'a, impl Headers<'a>>,
-        change: Change<'_>,
+        change: Change<'k>,
         decoded: Option<Option<&str>>,
         wanted: Option<&Keys>,
-    ) {
+    ) -> Option<&'k [u8]> {
         let key = match change {
             Change::Upsert(key) | Change::Delete(key) => key,
             Change::Truncate => {
                 self.is_truncated = true;
-                return self.retain(|_| false);
+                self.retain(|_| false);
+                return None;
             }
-            Change::Skip => return,
+            Change::Skip => return None,
         };
         let own = hash(key);
         let is_wanted = wanted.is_none_or(|wanted| match decoded {
@@ -199,18 +195,14 @@ impl Map {
             _ => wanted.bytes.contains(key),
         });
         if !self.hashes.contains(own) {
-            return;
+            return None;
         }
         if let Ok(old) = self.entries.find_entry(own, |entry| entry.key() == key) {
             self.bytes -= old.remove().0.bytes();
         }
         let value = record.value.filter(|_| is_wanted && matches!(change, Change::Upsert(_)));
-        if value.is_none() && !self.follows_table {
-            if is_wanted {
-                self.add_delete(own, record.offset);
-            } else if !self.keeps_all_keys {
-                return;
-            }
+        if value.is_none() && !(self.follows_table || self.keeps_deletes || self.keeps_all_keys) {
+            return is_wanted.then_some(key);
         }
         let entry = if is_wanted || self.follows_table {
             Entry::new(&Record { value, ..record.clone() }, key, &mut self.room)
@@ -228,20 +220,11 @@ impl Map {
             Some(None) => self.has_undecoded = true,
             None => {}
         }
+        None
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
         self.entries.find(hash(key), |entry| entry.key() == key)
-    }
-
-    fn add_delete(&mut self, own: u64, offset: i64) {
-        if self.deletes.len() == DELETES_MAX
-            && let Some((own, offset)) = self.deletes.pop_front()
-            && let Ok(oldest) = self.entries.find_entry(own, |entry| entry.offset() == offset)
-        {
-            self.bytes -= oldest.remove().0.bytes();
-        }
-        self.deletes.push_back((own, offset));
     }
 
     fn retain(&mut self, is_kept: impl Fn(&Entry) -> bool) {
@@ -249,8 +232,6 @@ impl Map {
         self.entries.shrink_to_fit(|entry| hash(entry.key()));
         self.bytes = self.entries.iter().map(Entry::bytes).sum();
         self.decoded.retain(|(_, own)| self.entries.iter_hash(*own).any(|entry| hash(entry.key()) == *own));
-        self.deletes.retain(|(own, offset)| self.entries.find(*own, |entry| entry.offset() == *offset).is_some());
-        self.deletes.shrink_to_fit();
         self.decoded.shrink_to_fit(|pair| pair.0);
     }
 
@@ -290,18 +271,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    #[test]
-    fn only_the_last_deletes_are_remembered() {
-        let mut map = Map::default();
-        for offset in 0..2 * DELETES_MAX as i64 {
-            let (key, headers) = (offset.to_be_bytes(), std::iter::empty());
-            let record = Record { partition: 0, offset, timestamp: 7, key: Some(&key), value: None, headers };
-            map.put(&record, Change::Delete(&key), None, None);
-        }
-        let entries = map.entries(None);
-        assert_eq!((entries.len(), entries.iter().map(Entry::offset).min()), (DELETES_MAX, Some(DELETES_MAX as i64)));
-    }
 
     proptest! {
         #[test]

@@ -15,7 +15,7 @@ use registry::codec::Part;
 use tools_common::table_problem::Cause;
 
 use super::{
-    ambiguous_truncate,
+    Share, ambiguous_truncate,
     map::{Keys, Map},
     warn_of_undecodable_keys,
 };
@@ -109,7 +109,7 @@ pub(super) enum Outcome {
 
 /// Brings a map up to the end of its partition. With `keys`, it takes only records that may have one of them.
 pub(super) async fn catch_up(
-    (cluster, source): (&Cluster, &Source),
+    (cluster, source, share): (&Cluster, &Source, &Share),
     log: &Log,
     partition: &mut Partition,
     keys: Option<&Keys>,
@@ -162,7 +162,10 @@ pub(super) async fn catch_up(
                     // Another user may be able to decode the key, so it is no problem of the table.
                     partition.observe(record.position(), change, &Event { is_key_undecodable: false, ..event });
                 }
-                partition.map.put(&record, change, shown, keys);
+                if let Some(key) = partition.map.put(&record, change, shown, keys) {
+                    let delete = Record { value: None, ..record };
+                    share.check_record(source, (&delete, key), decoder, &mut text).await?;
+                }
             }
             if !reserve(partition) {
                 return Ok(Outcome::TooLarge);

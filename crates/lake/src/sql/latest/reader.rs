@@ -4,18 +4,13 @@ use client::{Cluster, consumer::ConsumeError};
 
 use super::{
     Share,
-    duplicates::Sighting,
     kept::Kept,
     map::{Entry, Hashes, Map},
     partition::{Coverage, Outcome, Partition, catch_up},
 };
 use crate::{
-    drift::Position,
-    rows::{
-        change::{Change, Mode},
-        decode::Decoder,
-    },
-    sql::{Replay, SqlError, panics::ResetOnPanic, run::Log, scan::Source},
+    rows::{change::Mode, decode::Decoder},
+    sql::{SqlError, panics::ResetOnPanic, run::Log, scan::Source},
 };
 
 /// The entries of a partition, or of a share of its keys.
@@ -45,7 +40,7 @@ impl<'a> Reader<'a> {
         Self { cluster, source, share, follows_table, started_logs: 0, remaining: Vec::new(), map: None }
     }
 
-    /// The caller must have passed all entries of the previous pass to [`Share::check_entry`].
+    /// The caller must have passed all entries of the previous pass to [`Share::check_record`].
     pub(super) async fn next(&mut self, decoder: &mut Decoder) -> Result<Option<Pass<'a>>, SqlError> {
         self.map = None;
         if let Some(log) = self.share.logs[..self.started_logs].last() {
@@ -58,35 +53,12 @@ impl<'a> Reader<'a> {
         }
         let Some(log) = self.share.logs.get(self.started_logs) else { return Ok(None) };
         self.started_logs += 1;
-        self.check_backlog(log, decoder).await?;
         if let Some(kept) = self.source.run.user.engine.kept.as_ref().filter(|_| !self.follows_table)
             && let Some(pass) = self.read_kept(kept, log, decoder).await?
         {
             return Ok(Some(pass));
         }
         self.read_pass(log, Hashes::ALL, decoder).await.map(Some)
-    }
-
-    /// A keyed table that is catching up has not compared its latest records with the older ones of other partitions.
-    async fn check_backlog(&self, log: &Log, decoder: &mut Decoder) -> Result<(), SqlError> {
-        let Self { cluster, source, share, .. } = *self;
-        let backlog = source.stored.as_ref().and_then(|stored| stored.offsets.keyed.as_ref()?.backlog.as_ref());
-        let range = backlog.map(|backlog| backlog.range(log.partition, log.offsets.start));
-        let Some(range) = range.filter(|range| !range.is_empty()) else { return Ok(()) };
-        let (run, user) = (&source.run, &source.run.user);
-        run.progress.add_work(range.end.0 - range.start.0);
-        let (topic, fetch_bytes) = ((&source.topic, share.mode), user.engine.limits.fetch_bytes);
-        let mut replay = Replay::new((cluster, user, source.access), topic, (log.partition, range), fetch_bytes);
-        // These records may have been replaced since, so they only count against older rows.
-        let check = |Position { partition, timestamp, .. }, change: Change<'_>| {
-            if let Change::Upsert(key) | Change::Delete(key) = change {
-                share.check_key(source, key, Sighting { partition, timestamp, is_live: false });
-            }
-        };
-        while let Some(chunk) = replay.next(decoder, check).await? {
-            run.progress.advance(&chunk);
-        }
-        Ok(())
     }
 
     /// `None` if the topic is too large to keep.
@@ -106,13 +78,16 @@ impl<'a> Reader<'a> {
         let must_fetch = self.started_logs == 1;
         while must_fetch || partition.position.is_none_or(|position| position.offset != log.offsets.end) {
             let is_new = partition.position.is_none();
-            match catch_up((self.cluster, source), log, &mut partition, None, reserve, decoder).await {
+            partition.map.keeps_deletes = self.share.moved_keys.is_some();
+            match catch_up((self.cluster, source, self.share), log, &mut partition, None, reserve, decoder).await {
                 Ok(Outcome::Current) => break,
-                Ok(Outcome::TooLarge) => {
+                Ok(Outcome::TooLarge) if is_new => {
                     partition.clear();
                     kept.give_up(source);
                     return Ok(None);
                 }
+                // A new map is smaller if compaction has removed tombstones.
+                Ok(Outcome::TooLarge) => partition.clear(),
                 Ok(Outcome::Outdated) | Err(SqlError::Read(ConsumeError::Truncated { .. })) if !is_new => {
                     partition.clear();
                 }
@@ -146,7 +121,8 @@ impl<'a> Reader<'a> {
             }
         };
         let keys = share.keys.as_deref();
-        let Outcome::Current = catch_up((cluster, source), log, &mut partition, keys, reserve, decoder).await? else {
+        let Outcome::Current = catch_up((cluster, source, share), log, &mut partition, keys, reserve, decoder).await?
+        else {
             return Err(SqlError::Memory);
         };
         let pass = self.finish(log, &partition);
@@ -156,7 +132,7 @@ impl<'a> Reader<'a> {
 
     fn finish(&self, log: &'a Log, partition: &Partition) -> Pass<'a> {
         let Partition { map, coverage, tracker, .. } = partition;
-        let Share { audit, duplicates, keys, mode, .. } = self.share;
+        let Share { audit, moved_keys, keys, mode, .. } = self.share;
         if *mode == Mode::Debezium {
             audit.merge(tracker, log.partition);
             let start = log.offsets.start.0.max(coverage.missed_until);
@@ -164,7 +140,7 @@ impl<'a> Reader<'a> {
                 audit.mark_incomplete(log.partition, start);
             }
             // Every pass sees all events, so the rest of the partition only matters if keys have to be compared.
-            if duplicates.is_none() && (self.remaining.is_empty() || tracker.key_check_start(log.partition).is_none()) {
+            if moved_keys.is_none() && (self.remaining.is_empty() || tracker.key_check_start(log.partition).is_none()) {
                 audit.set_checked(log.partition);
             }
         }

@@ -19,7 +19,9 @@ use registry::codec::Part;
 
 use super::{
     Share,
+    duplicates::Sighting,
     map::Hashes,
+    moved_keys::MovedKeys,
     nulls,
     reader::Pass,
     superseded::{ChangedKeys, KeyHash, LastRows, Overlap, Place, StoredKeys, Superseded, bare_record, sighting},
@@ -84,6 +86,8 @@ pub(super) struct TableRows<'a> {
     source: Arc<Source>,
     share: &'a Share,
     files: &'a Files,
+    /// `None` if the rows need no check.
+    moved_keys: Option<&'a MovedKeys>,
     superseded: Superseded,
     /// The changed keys whose rows are not in `superseded` yet.
     changed: ChangedKeys,
@@ -98,11 +102,12 @@ impl<'a> TableRows<'a> {
     pub(super) async fn new(share: &'a Share, files: &'a Files, out: &mut Output) -> Result<Self, SqlError> {
         let (source, (superseded, changed)) = (Arc::clone(&out.source), Default::default());
         let memory = source.run.user.engine.reservation("latest");
-        let overlap = Overlap::new(files.stored.offsets.generation());
+        let overlap = Overlap::new(if share.has_append_table() { files.stored.offsets.generation() } else { 0 });
         let mut rows = Self {
             source,
             share,
             files,
+            moved_keys: share.moved_keys.as_deref(),
             superseded,
             changed,
             overlap,
@@ -148,9 +153,11 @@ impl<'a> TableRows<'a> {
                 self.source.prepare(&bare_record(None, Some(original)), Part::Value, &mut out.decoder).await?;
             }
             let mut keys = StoredKeys::new(&batch, Meta::Key, self.share.mode);
-            for row in last.add(&batch, first, &mut out.decoder, &mut self.superseded) {
+            let deletes = last.add(&batch, first, &mut out.decoder, &mut self.superseded);
+            // Every pass sees all deletes.
+            for row in deletes.into_iter().filter(|_| hashes == Hashes::ALL) {
                 if let Some(key) = keys.key(row, &mut out.decoder) {
-                    self.share.check_key(&self.source, key, sighting(&batch, row, false));
+                    self.check_key(key, sighting(&batch, row, false));
                 }
             }
             while !self.reserve(last.bytes()) {
@@ -203,11 +210,17 @@ impl<'a> TableRows<'a> {
     }
 
     /// Sends the rows that are still current.
-    pub(super) async fn send(self, cluster: &Cluster, out: &mut Output) -> Result<(), SqlError> {
+    pub(super) async fn send(mut self, cluster: &Cluster, out: &mut Output) -> Result<(), SqlError> {
         if self.is_truncated {
             return Ok(());
         }
         let (mode, generation) = (self.files.stored.columns.mode(), self.files.stored.offsets.generation());
+        if mode.is_keyed() {
+            unread::check(&self.source, self.share).await;
+            if self.moved_keys.is_some_and(MovedKeys::has_spilled) {
+                self.check_keys_first(out).await?;
+            }
+        }
         let columns = ViewColumns::new(&self.source.layout, &out.projection, &self.files.stored);
         let own = [Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::Error, self.key_column()].into_iter();
         let own = own.chain((generation > 0).then_some(Meta::Generation)).map(Meta::name).collect::<Vec<_>>();
@@ -217,9 +230,6 @@ impl<'a> TableRows<'a> {
         let names = names.into_iter().chain(nullable.iter().map(String::as_str)).collect::<Vec<_>>();
         let mut scan = self.scan(&columns.layout, &names)?;
         let has_current_rows = |file: usize| self.superseded.count(file) < self.files.parts[file].file.rows;
-        if mode.is_keyed() {
-            unread::check(&self.source, self.share).await;
-        }
         let is_audited = self.share.audit.needs_table_rows();
         while !out.is_done()
             && let Some((batch, first)) = scan.next(has_current_rows).await?
@@ -285,6 +295,29 @@ impl<'a> TableRows<'a> {
         }
     }
 
+    /// Keys that did not fit in memory can only be compared all at once, and the client may stop reading at any row. So
+    /// the table's keys are then compared before any of its rows is sent.
+    async fn check_keys_first(&mut self, out: &mut Output) -> Result<(), SqlError> {
+        let layout = Layout::of_table(self.files.stored.columns.mode(), Values::Bytes);
+        let mut scan =
+            self.scan(&layout, &[Meta::Partition, Meta::Offset, Meta::Timestamp, Meta::KeyBytes].map(Meta::name))?;
+        while let Some((batch, first)) = scan.next(|_| true).await? {
+            self.current(&batch, first, out);
+        }
+        unread::check(&self.source, self.share).await;
+        self.moved_keys = None;
+        Ok(())
+    }
+
+    fn check_key(&self, key: &[u8], sighting: Sighting) {
+        match self.moved_keys {
+            Some(moved_keys) if self.share.has_append_table() => moved_keys.add(&self.source, key, sighting),
+            Some(moved_keys) => moved_keys.add_synced(&self.source, key, sighting),
+            None => {}
+        }
+    }
+
+    /// Also passes the current rows to [`MovedKeys`].
     fn current(&self, batch: &RecordBatch, first: Place, out: &mut Output) -> BooleanArray {
         let mut keys = StoredKeys::new(batch, self.key_column(), self.share.mode);
         let is_in_log = self.overlap.rows(batch);
@@ -297,7 +330,7 @@ impl<'a> TableRows<'a> {
                 return false;
             }
             let key = keys.key(row, &mut out.decoder).filter(|key| !self.changed.contains(partition, key));
-            key.inspect(|key| self.share.check_key(&self.source, key, sighting(batch, row, true))).is_some()
+            key.inspect(|key| self.check_key(key, sighting(batch, row, true))).is_some()
         };
         (0..batch.num_rows()).map(is_current).collect::<Vec<_>>().into()
     }

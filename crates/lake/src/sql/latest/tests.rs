@@ -10,7 +10,6 @@ use proptest::{prelude::*, test_runner::RngSeed};
 use protocol::records::Header;
 
 use super::{
-    duplicates::{Conflict, Duplicates, Sighting},
     map::{Hashes, Map},
     superseded::{ChangedKeys, KeyHash, LastRows, Overlap, Place, StoredKeys, Superseded, key_text},
 };
@@ -177,29 +176,5 @@ fn the_log_covers_only_rows_of_its_generation_from_its_start() {
         }
         let batch = rows.finish().unwrap();
         assert_eq!([0, 1, 2, 3].map(overlap.rows(&batch)), expected);
-    }
-}
-
-#[test]
-fn moved_keys_are_found_even_if_not_all_keys_fit() {
-    for keys_max in [10_000, 100] {
-        let mut duplicates = Duplicates::new(keys_max);
-        let live = |partition| Sighting { partition, timestamp: 0, is_live: true };
-        assert!((0..2000_i32).all(|key| duplicates.add(&key.to_be_bytes(), live(key % 2)).is_none()));
-        let moved = (0..2000_i32).step_by(2).filter_map(|key| duplicates.add(&key.to_be_bytes(), live(2)));
-        assert_eq!(moved.collect::<Vec<_>>(), [Conflict::TwoRows(0, 2)]);
-    }
-}
-
-#[test]
-fn a_later_delete_in_another_partition_is_found_in_any_order() {
-    let row = Sighting { partition: 0, timestamp: 5, is_live: true };
-    let missed = Some(Conflict::MissedDelete { row: 0, delete: 1 });
-    for (partition, timestamp, expected) in [(1, 6, missed), (1, 4, None), (0, 6, None)] {
-        let delete = Sighting { partition, timestamp, is_live: false };
-        for order in [[row, delete], [delete, row]] {
-            let mut duplicates = Duplicates::new(10);
-            assert_eq!(order.map(|sighting| duplicates.add(b"k", sighting)), [None, expected]);
-        }
     }
 }

@@ -43,9 +43,9 @@ impl AuditedScan {
         }
     }
 
-    /// Whether [`Self::warnings`] has nothing to read.
+    /// Whether [`Self::warnings`] has nothing left to read or compare.
     pub(in crate::sql) fn is_checked(&self) -> bool {
-        !self.audit.has_rows() || self.audit.unchecked().is_empty()
+        !self.audit.has_rows() || self.share.lock().as_ref().is_none_or(is_checked)
     }
 
     /// The warnings for the rows that the scan has returned so far.
@@ -62,12 +62,17 @@ impl AuditedScan {
             };
             check(&Arc::new(source), &share).await;
         }
-        self.share.lock().take_if(|_| self.audit.unchecked().is_empty());
+        self.share.lock().take_if(|share| is_checked(share));
         self.audit.warnings()
     }
 }
 
-/// Reads the partitions that the audit of a scan has not checked. `scan` is any of its shares.
+fn is_checked(scan: &Share) -> bool {
+    scan.audit.unchecked().is_empty() && scan.moved_keys.as_ref().is_none_or(|moved_keys| moved_keys.is_finished())
+}
+
+/// Reads the partitions that the audit of a scan has not checked, and completes the comparison of their keys. `scan` is
+/// any of its shares.
 ///
 /// The query does not need them for its rows, so a failure, such as an offline partition, is only a warning.
 pub(super) async fn check(source: &Arc<Source>, scan: &Share) {
@@ -80,6 +85,9 @@ pub(super) async fn check(source: &Arc<Source>, scan: &Share) {
             source.topic.name
         )));
         unchecked.into_iter().for_each(|partition| scan.audit.set_checked(partition));
+    }
+    if let Some(moved_keys) = &scan.moved_keys {
+        moved_keys.finish(source).await;
     }
 }
 
@@ -122,7 +130,8 @@ async fn read_share(source: Arc<Source>, share: Share) -> Result<(), SqlError> {
     let mut reader = Reader::new(&lease.cluster, &source, &share);
     while let Some(pass) = reader.next(&mut decoder).await? {
         for entry in &pass.entries {
-            share.check_entry(&source, (pass.log.partition, entry), &mut decoder, &mut text).await?;
+            let record = entry.record(pass.log.partition);
+            share.check_record(&source, (&record, entry.key()), &mut decoder, &mut text).await?;
         }
     }
     lease.end();

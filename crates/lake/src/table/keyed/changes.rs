@@ -11,7 +11,10 @@ use std::{
     ops::Range,
 };
 
-use super::snapshot_keys::{SnapshotKey, SnapshotKeys};
+use super::{
+    deleted_keys::NewDeletes,
+    snapshot_keys::{SnapshotKey, SnapshotKeys},
+};
 use crate::{drift::Position, rows::change::Change};
 
 /// Identifies a key within a partition. Rows are matched by these 128 bits alone: among a billion keys, the chance of
@@ -48,6 +51,7 @@ impl KeyHasher {
 pub(super) struct KeyChange {
     hash: KeyHash,
     offset: i64,
+    timestamp: i64,
     partition: i32,
     is_upsert: bool,
     /// An update has moved a row to this key.
@@ -58,6 +62,7 @@ pub(super) struct KeyChange {
 struct Tally {
     records: i64,
     changes: usize,
+    deletes: usize,
     snapshot_keys: usize,
     skipped: i64,
     truncated_at: Option<i64>,
@@ -68,6 +73,8 @@ struct Tally {
 pub(in crate::table) struct Changes {
     hasher: KeyHasher,
     changes: Vec<KeyChange>,
+    /// `None` if the topic has one partition.
+    deletes: Option<NewDeletes>,
     snapshot_keys: Vec<SnapshotKey>,
     bytes_max: usize,
     confirmed: Tally,
@@ -77,21 +84,25 @@ pub(in crate::table) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn new(hasher: KeyHasher, bytes_max: usize) -> Self {
+    pub(super) fn new(hasher: KeyHasher, bytes_max: usize, partitions: usize) -> Self {
         let (changes, snapshot_keys, confirmed, provisional, gaps) = Default::default();
-        // The last batch overshoots the limit, which must not make the vector double its capacity.
-        let bytes_max = bytes_max / 16 * 15;
-        Self { hasher, changes, snapshot_keys, bytes_max, confirmed, provisional, gaps }
+        let deletes = (partitions > 1).then(NewDeletes::default);
+        Self { hasher, changes, deletes, snapshot_keys, bytes_max, confirmed, provisional, gaps }
     }
 
     /// The records of a partition must come in the order of their offsets.
-    pub(in crate::table) fn push(&mut self, partition: i32, offset: i64, change: Change<'_>, has_old_key: bool) {
+    pub(in crate::table) fn push(&mut self, at: Position, change: Change<'_>, has_old_key: bool) {
+        let Position { partition, offset, timestamp } = at;
         self.provisional.records += 1;
         match change {
             Change::Upsert(key) | Change::Delete(key) => {
                 let (hash, is_upsert) = (self.hasher.hash(partition, key), matches!(change, Change::Upsert(_)));
-                self.changes.push(KeyChange { hash, offset, partition, is_upsert, has_old_key });
+                self.changes.push(KeyChange { hash, offset, timestamp, partition, is_upsert, has_old_key });
                 self.provisional.changes += 1;
+                if let Some(deletes) = self.deletes.as_mut().filter(|_| !is_upsert) {
+                    deletes.push(at, key, self.confirmed.deletes);
+                    self.provisional.deletes = deletes.len();
+                }
             }
             Change::Truncate => {
                 assert_eq!(partition, 0, "only a topic with one partition can be truncated");
@@ -119,21 +130,19 @@ impl Changes {
     pub(in crate::table) fn roll_back(&mut self) {
         self.provisional = self.confirmed;
         self.changes.truncate(self.confirmed.changes);
+        if let Some(deletes) = &mut self.deletes {
+            deletes.truncate(self.confirmed.deletes);
+        }
         self.snapshot_keys.truncate(self.confirmed.snapshot_keys);
     }
 
     pub(in crate::table) fn is_full(&self) -> bool {
-        size_of_val(&*self.changes) + size_of_val(&*self.snapshot_keys) >= self.bytes_max
+        let deletes = self.deletes.as_ref().map_or(0, NewDeletes::bytes);
+        size_of_val(&*self.changes) + deletes + size_of_val(&*self.snapshot_keys) >= self.bytes_max
     }
 
     pub(super) fn skipped(&self) -> i64 {
         self.confirmed.skipped
-    }
-
-    /// The partition and offset of each confirmed delete.
-    pub(super) fn deletes(&self) -> impl Iterator<Item = (i32, i64)> {
-        let deletes = self.changes[..self.confirmed.changes].iter().filter(|change| !change.is_upsert);
-        deletes.map(|change| (change.partition, change.offset))
     }
 
     pub(super) fn finish(mut self) -> Latest {
@@ -155,7 +164,8 @@ impl Changes {
         });
         superseded.sort_unstable();
         let (is_truncated, snapshot_keys) = (truncated_at.is_some(), SnapshotKeys::new(self.snapshot_keys));
-        Latest { keys: Keys::new(keys), superseded, is_truncated, reused_keys, moved: Keys::new(moved), snapshot_keys }
+        let (keys, moved, deletes) = (Keys::new(keys), Keys::new(moved), self.deletes.unwrap_or_default());
+        Latest { keys, superseded, is_truncated, reused_keys, moved, snapshot_keys, deletes }
     }
 }
 
@@ -198,6 +208,8 @@ pub(super) struct Latest {
     /// The keys to which a row has moved, and which may have a live row of an earlier commit.
     pub(super) moved: Keys,
     pub(super) snapshot_keys: SnapshotKeys,
+    /// Those that a row of a later commit has to be compared with.
+    pub(super) deletes: NewDeletes,
 }
 
 /// One change for each of some keys.
@@ -229,6 +241,25 @@ impl Keys {
     pub(super) fn has_duplicates(&self) -> bool {
         let mut same_key = self.keys.chunk_by(|one, other| one.hash.has_same_key(other.hash));
         same_key.any(|changes| changes.len() > 1 && changes.iter().any(|change| change.is_upsert))
+    }
+
+    pub(super) fn retain(&mut self, is_kept: impl Fn(Position) -> bool) {
+        self.keys.retain(|&KeyChange { partition, offset, timestamp, .. }| {
+            is_kept(Position { partition, offset, timestamp })
+        });
+    }
+
+    /// The lowest timestamp of the new rows.
+    pub(super) fn oldest_row(&self) -> Option<i64> {
+        self.keys.iter().filter(|change| change.is_upsert).map(|change| change.timestamp).min()
+    }
+
+    /// Whether the key of a delete has a new row in another partition that is not newer than the delete. If it is
+    /// newer, the key was deleted before it moved, and is rightly live.
+    pub(super) fn has_older_row_elsewhere(&self, delete: KeyHash, timestamp: i64) -> bool {
+        let changes = self.between(delete.high, delete.high).map_or(&[][..], |window| window.keys);
+        let mut elsewhere = changes.iter().filter(|change| change.hash != delete && change.hash.has_same_key(delete));
+        elsewhere.any(|change| change.is_upsert && change.timestamp <= timestamp)
     }
 
     /// The changes whose [`KeyHash::high`] is within these inclusive bounds, if there are any.

@@ -10,15 +10,18 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use datafusion::arrow::{array::AsArray as _, datatypes::Int32Type};
+use datafusion::arrow::{
+    array::AsArray as _,
+    datatypes::{Int32Type, SchemaRef},
+};
 use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 
-use super::changes::{KeyHash, KeyHasher, Keys};
-use crate::{
-    rows::layout::Meta,
-    table::{Entry, Reader, Table, TableError, files::temporary, read, stored_rows::row_count},
+use super::{
+    Resources,
+    changes::{KeyHash, Keys},
 };
+use crate::table::{Entry, Reader, Table, TableError, files::temporary, stored_rows::row_count};
 
 /// A hash and a position.
 const ROW_BYTES: usize = 20;
@@ -93,19 +96,18 @@ pub(super) struct Affected {
 }
 
 impl Index {
-    /// Reads the keys of a data file. It sorts them in runs of `sort_bytes`, which bounds the memory.
+    /// Reads the keys of a file, and sorts them in runs to bound the memory. `schema` starts with the partition and the
+    /// key.
     pub(super) async fn build(
         table: &Table,
         data: &Entry,
-        hasher: &KeyHasher,
-        file: Arc<PageFile>,
-        sort_bytes: usize,
+        schema: &SchemaRef,
+        Resources { hasher, pages, sizes }: &Resources,
     ) -> Result<Self, TableError> {
-        let rows = row_count(data)?;
+        let (rows, file, sort_bytes) = (row_count(data)?, Arc::clone(pages), 2 * sizes.row_group);
         let run_rows = (sort_bytes / size_of::<(KeyHash, u32)>()).next_multiple_of(PAGE_ROWS);
         let (mut index, mut run) = (Self { file, pages: Vec::new() }, Vec::with_capacity(run_rows.min(rows as usize)));
-        let schema = read::columns(table, &[Meta::Partition.name(), Meta::KeyBytes.name()])?;
-        let (mut reader, mut positions) = (Reader::whole(table, data, &schema).await?, 0..rows);
+        let (mut reader, mut positions) = (Reader::whole(table, data, schema).await?, 0..rows);
         while let Some(batch) = reader.next().await? {
             let (partitions, keys) = (batch.column(0).as_primitive::<Int32Type>(), batch.column(1).as_binary::<i64>());
             for (row, position) in partitions.iter().zip(keys).zip(&mut positions) {

@@ -42,7 +42,7 @@ pub(super) struct Selected {
 }
 
 impl Selected {
-    fn prepare(&mut self, selection: &Selection, offsets: &Offsets, files: &[Entry]) {
+    pub(super) fn prepare(&mut self, selection: &Selection, offsets: &Offsets, files: &[Entry]) {
         let key = Some((selection.clone(), offsets.generation()));
         let mut known = std::mem::take(&mut self.positions);
         if self.key == key {
@@ -51,7 +51,12 @@ impl Selected {
         self.key = key;
     }
 
-    async fn of(&mut self, table: &Table, file: &Entry, offsets: &Offsets) -> Result<RoaringBitmap, TableError> {
+    pub(super) async fn of(
+        &mut self,
+        table: &Table,
+        file: &Entry,
+        offsets: &Offsets,
+    ) -> Result<RoaringBitmap, TableError> {
         if !self.positions.contains_key(&file.path) {
             let (selection, _) = self.key.as_ref().expect("it has been prepared");
             let mut positions = positions_where(table, file, offsets, |row| selection.contains(row)).await?;

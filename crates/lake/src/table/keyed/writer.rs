@@ -9,7 +9,7 @@ use client::{Cluster, cluster::Topic};
 use protocol::types::Offset;
 use tools_common::{human::counted, table_problem::Cause};
 
-use super::{Backlog, Changes, Cut, Keyed, LOGGED_ROWS, Retained, Verification, tombstones};
+use super::{Changes, Keyed, Retained, Verification, deleted_keys::Hidden, tombstones};
 use crate::{
     drift::Tracker,
     rows::change::Mode,
@@ -38,10 +38,8 @@ pub(in crate::table) struct Round<'a> {
     pub(in crate::table) topic: &'a Topic,
     /// A partition without a leader is missing.
     pub(in crate::table) logs: Vec<Log>,
-    /// Only for a keyed table of several partitions, all of which have a leader.
-    cut: Option<Cut>,
-    /// A time before the ends were fetched.
-    started_at: i64,
+    /// At a time before the ends were fetched. Only a keyed table of several partitions looks for hidden records.
+    hidden: Hidden,
 }
 
 impl<'a> Round<'a> {
@@ -50,26 +48,24 @@ impl<'a> Round<'a> {
         topic: &'a Topic,
         mode: Mode,
     ) -> Result<Self, TableError> {
-        let started_at = now();
+        let at = now();
         let led = topic.partitions.iter().filter(|it| it.leader.is_some()).map(|it| it.index).collect::<Vec<_>>();
-        let has_cut = mode.is_keyed() && led.len() > 1 && led.len() == topic.partitions.len();
+        let keeps_deletes = mode.is_keyed() && topic.partitions.len() > 1;
         // Before the ends, so that only an open transaction puts one beyond its end.
-        let watermarks = if has_cut { high_watermarks(cluster, &topic.name, &led).await? } else { BTreeMap::new() };
+        let watermarks =
+            if keeps_deletes { high_watermarks(cluster, &topic.name, &led).await? } else { BTreeMap::new() };
         let logs = logs(cluster, &topic.name, &led).await?;
-        let ends = logs.iter().map(|log| log.offsets.end).zip(watermarks.values().copied());
-        let cut = (watermarks.len() == topic.partitions.len()).then(|| Cut::new(ends));
-        Ok(Self { cluster, topic, logs, cut, started_at })
+        let ends = logs.iter().filter_map(|log| {
+            watermarks.get(&log.partition).filter(|end| **end > log.offsets.end).map(|end| (log.partition, end.0))
+        });
+        let hidden = Hidden { at, ends: ends.collect() };
+        Ok(Self { cluster, topic, logs, hidden })
     }
 
     fn is_complete(&self, offsets: &Offsets) -> bool {
         self.logs.len() == self.topic.partitions.len()
             && self.logs.iter().all(|log| offsets.get(log.partition).offset >= log.offsets.end)
     }
-}
-
-fn mark_duplicates(offsets: &mut Offsets) {
-    let ends = (0..).zip(offsets.all()).map(|(partition, end)| noticed(partition, Offset(end)));
-    offsets.drift.mark_duplicates(ends);
 }
 
 impl Keyed {
@@ -101,7 +97,7 @@ impl Writer {
         change: &mut Change,
     ) -> Result<(), TableError> {
         let offsets = change.offsets.as_mut().expect("an append has offsets");
-        let (is_complete, synced) = (round.is_complete(offsets), offsets.all());
+        let is_complete = round.is_complete(offsets);
         let progress = offsets.keyed.get_or_insert_default();
         progress.skipped += changes.skipped();
         if !changes.gaps.is_subset(&progress.unverified) || keyed.verification.is_some() && !changes.gaps.is_empty() {
@@ -120,12 +116,12 @@ impl Writer {
             }
         }
         if is_complete {
-            progress.current_at = round.started_at;
+            progress.current_at = round.hidden.at;
         }
-        if round.topic.partitions.len() > 1 {
-            let (old, before) = (progress.backlog.take(), Offsets::of(&table.metadata)?.all());
-            progress.backlog = Backlog::after_commit(old, (&before, &synced), changes.deletes(), round.cut.as_ref());
-        }
+        // A verification finds the rows that compaction has removed, and a tombstone removes none from other partitions.
+        let partitions = round.topic.partitions.len();
+        let has_grown = partitions > *progress.first_partition_count.get_or_insert(partitions);
+        let is_unverifiable = has_grown && !progress.unverified.is_empty();
         let earlier = offsets.drift.clone();
         let conflicts = match keyed.apply(self.base(table), changes, &mut tracker, change).await {
             Ok(conflicts) => conflicts,
@@ -139,11 +135,21 @@ impl Writer {
         }
         change.record(tracker, self.shared.mode);
         let offsets = change.offsets.as_mut().expect("an append has offsets");
-        if conflicts.has_duplicates {
-            mark_duplicates(offsets);
+        let causes = [
+            (conflicts.has_duplicates, Cause::KeyInTwoPartitions),
+            (conflicts.has_lost_deletes, Cause::UncheckedKeys),
+            (is_unverifiable, Cause::MissedTombstones),
+        ];
+        if let Some((_, cause)) = causes.into_iter().find(|(applies, _)| *applies) {
+            for (partition, end) in (0..).zip(offsets.all()) {
+                offsets.drift.mark_rows(cause, noticed(partition, Offset(end)));
+            }
         }
         if is_complete {
             offsets.drift.caught_up(&earlier);
+            let synced = offsets.all();
+            let synced = |partition| synced.get(partition as usize).copied().unwrap_or(0);
+            offsets.keyed.get_or_insert_default().deleted_keys.expire(&round.hidden, synced);
         }
         Ok(())
     }
@@ -186,10 +192,7 @@ impl Writer {
         round: &Round<'_>,
         table: &mut Table,
     ) -> Result<(), TableError> {
-        let verified = match self.finish_verification(keyed, round.topic, table).await {
-            Ok(()) => self.check_backlog(keyed, round, table).await,
-            failed => failed,
-        };
+        let verified = self.finish_verification(keyed, round.topic, table).await;
         if keyed.maintained == table.metadata.current_snapshot_id() {
             return verified;
         }
@@ -206,39 +209,6 @@ impl Writer {
         }
         keyed.maintained = table.metadata.current_snapshot_id();
         verified
-    }
-
-    /// Compares the deletes of the backlog with the older rows that were synced after them.
-    async fn check_backlog(&self, keyed: &mut Keyed, round: &Round<'_>, table: &mut Table) -> Result<(), TableError> {
-        let offsets = Offsets::of(&table.metadata)?;
-        let Some(backlog) = offsets.keyed.as_ref().and_then(|it| it.backlog.as_ref()) else { return Ok(()) };
-        let Some(reached) = backlog.reached(&offsets.all(), round.cut.as_ref()) else { return Ok(()) };
-        let ranges = backlog.deletes_within(reached);
-        let count = ranges.iter().map(|(_, range)| range.end.0 - range.start.0).sum::<i64>();
-        if count as u64 >= LOGGED_ROWS {
-            log(&self.name, &format!("checking the deletes in {} for moved keys", counted(count, "offset")));
-        }
-        let source = (&*self.shared.user, round);
-        let has_duplicates = count > 0 && keyed.has_missed_deletes(self.base(table), source, ranges).await?;
-        // The result is still valid after another writer's append. Discarding it could starve both writers.
-        for _ in 0..STEPS_MAX {
-            let mut offsets = Offsets::of(&table.metadata)?;
-            let (before, synced) = (offsets.clone(), offsets.all());
-            if !reached.is_reached(&synced) {
-                break;
-            }
-            let backlog = &mut offsets.keyed.get_or_insert_default().backlog;
-            *backlog = backlog.take().and_then(|backlog| backlog.beyond(reached, &synced, round.cut.as_ref()));
-            if has_duplicates {
-                mark_duplicates(&mut offsets);
-            }
-            if offsets == before
-                || self.advance(round.topic, table, &Change { offsets: Some(offsets), ..Change::default() }).await?
-            {
-                break;
-            }
-        }
-        Ok(())
     }
 
     /// Reads the partitions whose tombstones the writer may have missed, at most once in a round. Returns the ends that

@@ -11,7 +11,7 @@ use protocol::types::{LeaderEpoch, Offset};
 
 use super::{Memory, NAME, Process, SIZES, finish, with_fields};
 use crate::{
-    drift::Tracker,
+    drift::{Position, Tracker},
     rows::{
         Rows,
         change::{self, Classifier, Mode},
@@ -44,7 +44,7 @@ pub(super) enum Event {
 }
 
 /// A partition, an offset and its record.
-type Logged = (i32, i64, Event);
+pub(super) type Logged = (i32, i64, Event);
 
 /// The partition, key and offset of each live row, sorted.
 type Live = Vec<(i32, i64, i64)>;
@@ -91,8 +91,11 @@ pub(super) struct Writer {
     resources: Resources,
     keyed: Keyed,
     partition_by: &'static str,
+    partitions: usize,
+    /// The timestamp of a record, by its partition and offset.
+    pub(super) timestamp: Box<dyn Fn(i32, i64) -> i64>,
     /// Those of the last commit.
-    conflicts: Conflicts,
+    pub(super) conflicts: Conflicts,
 }
 
 impl Writer {
@@ -105,13 +108,20 @@ impl Writer {
             keyed: Keyed::new(resources.clone()),
             resources,
             partition_by: "none",
+            partitions: 1,
+            timestamp: Box::new(|_, _| 0),
             conflicts: Conflicts::default(),
         }
     }
 
+    /// Its topic has several partitions, so it remembers deleted keys.
+    pub(super) fn of_several_partitions(store: &Memory) -> Self {
+        Self { partitions: 3, ..Self::new(store) }
+    }
+
     /// Its keys move between partitions of the table.
     pub(super) fn partitioned(store: &Memory) -> Self {
-        Self { partition_by: "bucket(2, kafka_offset)", ..Self::new(store) }
+        Self { partition_by: "bucket(2, kafka_offset)", ..Self::of_several_partitions(store) }
     }
 
     pub(super) async fn table(&self) -> Result<Table, TableError> {
@@ -134,30 +144,28 @@ impl Writer {
         let layout = Layout::of_table(Mode::Upsert, columns.values.clone()).with_generation(offsets.generation());
         let layout = Arc::new(layout);
         let mut rows = Rows::new(Arc::clone(&layout), &(0..layout.schema().fields().len()).collect::<Vec<_>>())?;
-        let (mut changes, mut classifier) = (self.resources.changes(), Classifier::new(Mode::Upsert));
+        let (mut changes, mut classifier) = (self.resources.changes(self.partitions), Classifier::new(Mode::Upsert));
         let mut decoder = Decoder::default();
         for &(partition, offset, event) in log {
+            let timestamp = (self.timestamp)(partition, offset);
+            let at = Position { partition, offset, timestamp };
             if let Event::Put(number) | Event::Move(number) | Event::Delete(number) = event {
                 let (key, json) = (number.to_string(), format!("{{\"f0\":{number}}}"));
                 let (key, value) =
                     (Some(key.as_bytes()), (!matches!(event, Event::Delete(_))).then_some(json.as_bytes()));
-                let record = Record { partition, offset, timestamp: 0, key, value, headers: std::iter::empty() };
-                changes.push(
-                    partition,
-                    offset,
-                    classifier.classify(&record, &mut decoder).0,
-                    matches!(event, Event::Move(_)),
-                );
+                let record = Record { partition, offset, timestamp, key, value, headers: std::iter::empty() };
+                changes.push(at, classifier.classify(&record, &mut decoder).0, matches!(event, Event::Move(_)));
                 value.map(|_| rows.push(&record, &mut decoder));
             } else {
-                changes.push(partition, offset, change::Change::Truncate, false);
+                changes.push(at, change::Change::Truncate, false);
             }
             changes.confirm(partition, offset..offset + 1);
             offsets.set(partition, Offset(offset + 1).into());
         }
         // A batch that was abandoned has no effect.
-        changes.push(0, i64::MAX, change::Change::Delete(b"1"), false);
-        changes.push(0, i64::MAX, change::Change::Truncate, false);
+        let abandoned = Position { partition: 0, offset: i64::MAX, timestamp: i64::MAX };
+        changes.push(abandoned, change::Change::Delete(b"1"), false);
+        changes.push(abandoned, change::Change::Truncate, false);
         let (mut files, mut added) = (Files::new(table, &columns, SIZES.row_group)?, Vec::new());
         let route = Route::new(&columns.naming(&layout), files.arrow.fields(), by_name);
         files.write(route.batch(&rows.finish()?, &files.arrow)?).await?;
@@ -191,7 +199,7 @@ impl Writer {
         self.commit(&table, &change).await.map(|_| true)
     }
 
-    fn current(&self) -> Table {
+    pub(super) fn current(&self) -> Table {
         finish(self.table()).unwrap()
     }
 

@@ -171,6 +171,39 @@ def unread_append_table(site: Site) -> None:
     expect(f"a full scan: {warnings}", ("partitions 0 and 1" in warnings, "skipped" in warnings), (True, False))
 
 
+def moved_key_among_many(site: Site) -> None:
+    """The keys do not fit in the memory for their comparison, and thousands of deletes follow the one that matters."""
+    memory, table, keys = ("--memory", "256MiB"), ("--warehouse", "crowded"), range(1, 80_000)
+    site.create("crowded", 2)
+    site.write("crowded", [plain({"id": 0}, "0")])
+    site.run("table", "sync", "--once", "crowded", "--mode", "upsert", *table)
+
+    def records(keys: range) -> list[Record]:
+        return [plain({"id": key} if key % 5 else None, json.dumps(key), key % 2) for key in keys]
+
+    queries = [f"SELECT id FROM latest.crowded {rest}" for rest in ["ORDER BY id LIMIT 1", "WHERE id = 0 LIMIT 1"]]
+    site.write("crowded", records(keys[:60_000]))
+    for place in [(), table]:
+        expect(f"no moved key {place}", site.answer(queries[0], *memory, *place), ([{"id": 0}], ""))
+    site.write("crowded", [plain(None, "0", 1), *records(keys[60_000:])])
+    warning = "has a row in partition 0 that a later record in partition 1 did not delete"
+    for place in [(), table]:
+        for query in queries:
+            expect_in(f"{query} {place}", warning, site.answer(query, *memory, *place)[1])
+
+    notices: list[str] = []
+    with site.server() as port, psycopg.connect(f"postgresql://a@127.0.0.1:{port}/milena") as server:
+        server.add_notice_handler(lambda notice: notices.append(notice.message_primary or ""))
+        for _ in range(2):
+            server.execute("SELECT id FROM latest.crowded WHERE kafka_key = '0'").fetchall()
+    expect(f"lookups in kept maps: {notices}", [warning in notice for notice in notices], [True, True])
+
+    site.run("topic", "delete", "crowded", "--yes")
+    site.create("crowded", 2)
+    site.write("crowded", [plain(None, "0", 1), *records(keys)])
+    expect_in("a re-created topic", warning, site.answer(queries[0], *memory, *table)[1])
+
+
 def abandoned_results(site: Site) -> None:
     """The client stops reading in the first partition, which has more rows than an answer and its queues hold."""
     site.create("abandoned", 3)
@@ -217,6 +250,7 @@ def current_rows(site: Site) -> str:
     stale_rows(site)
     skipped_partitions(site)
     unread_append_table(site)
+    moved_key_among_many(site)
     abandoned_results(site)
     released_queries(site)
     with_tables(site)

@@ -2,14 +2,14 @@
 
 import random
 import time
-from functools import partial
 from pathlib import Path
 
 from testkit import until
 
 import catalog
+import moved_keys
 from engines import both_read, listed, service, static, sync
-from programs import Record, Row, Site, dev, expect, expect_in, plain, send
+from programs import Record, Row, Site, dev, expect, expect_in, plain
 
 PLACE = ("--warehouse", "keyed")
 UPSERT = ("--mode", "upsert", *PLACE)
@@ -112,42 +112,9 @@ def change_events(site: Site) -> str:
     return "updates, deletes and truncates"
 
 
-def has_rows(site: Site, source: str) -> bool:
-    return bool(site.answer(f"SELECT 1 FROM {source}")[0])
-
-
-def moved_keys(site: Site) -> str:
-    """A key's newer record is synced first, because an open transaction holds back its row in another partition."""
-    created = {"op": "c", "after": {"id": 1}}
-    for number, (mode, newer) in enumerate([("upsert", None), ("debezium", {"op": "d"}), ("debezium", created)]):
-        for key, is_moved in [('{"id":1}', True), ('{"id":2}', False)]:
-            topic, options = f"moved{number}_{int(is_moved)}", ("--mode", mode, *PLACE)
-            site.create(topic, 2)
-            site.write(topic, [plain(created, '{"id":0}')])
-            # An earlier delete in the row's own partition must not hide the later one.
-            site.write(topic, [plain(None, '{"id":1}', 1)])
-            producer = site.producer(transactional_id=topic)
-            producer.init_transactions()
-            producer.begin_transaction()
-            send(producer, topic, [plain(created, '{"id":1}', 1)])
-            site.write(topic, [plain(newer, key)])
-            sync(site, topic, *options)
-            producer.commit_transaction()
-            until("the transaction is visible", partial(has_rows, site, f"{topic} WHERE kafka_partition = 1"))
-
-            schema = "latest" if mode == "upsert" else mode
-            warnings = site.answer(f"SELECT kafka_key FROM {schema}.{topic} WHERE kafka_partition = 1", *PLACE)[1]
-            expect(f"{topic} in SQL: {warnings}", "has a row in partition 1" in warnings, is_moved)
-            sync(site, topic, *options)
-            causes = [problem["cause"] for problem in listed(site, f"{topic}_latest", *PLACE)["problems"]]
-            expect(f"the problems of {topic}", causes, ["key_in_two_partitions"] if is_moved else [])
-            offsets = static(location(site, f"{topic}_latest")).properties["milena.offsets"]
-            expect(f"a finished backlog: {offsets}", "backlog" in offsets, False)
-    return "flagged, whichever partition is synced first"
-
-
 def missed_tombstones(outer: Site) -> str:
     with dev(outer.milena, outer.home / "cleaner", "--override", "log.cleaner.backoff.ms=50") as site:
+        moved_keys.compacted_tombstone(site)
         return delete_behind_the_writer(site)
 
 

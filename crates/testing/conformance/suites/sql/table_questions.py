@@ -15,6 +15,7 @@ import evolution
 import failover
 import history
 import keyed
+import moved_keys
 import readers
 import retention
 import services
@@ -69,7 +70,7 @@ def main() -> None:
         "new partitioning": history.new_partitioning,
         "upserts": keyed.killed_writers,
         "change events": keyed.change_events,
-        "moved keys": keyed.moved_keys,
+        "moved keys": moved_keys.everywhere,
         "missed tombstones": keyed.missed_tombstones,
         "problems": drift.problems,
         "failover": failover.mirrors,
