@@ -254,7 +254,9 @@ impl Catalog for Warehouse {
 
     async fn delete_rest(&self, name: &str) -> Result<usize, TableError> {
         // A new table has its first version before any of these.
-        let urls = self.files(name, FILE_PREFIX).await?;
+        let mut urls = self.files(name, FILE_PREFIX).await?;
+        // A writer that is killed may leave an unfinished version in a directory.
+        urls.extend(self.files(name, "v").await?.into_iter().filter(|url| url.ends_with(".tmp")));
         if !self.versions(name).await?.is_empty() {
             return Ok(0);
         }
