@@ -185,8 +185,9 @@ impl Problem {
             ),
             Fix::DeleteOldRows => {
                 format!(
-                    "Write a tombstone to the old partition of each moved key, unless you already have. Then run \
-                     `milena table dismiss {table}`."
+                    "Write a tombstone to the old partition of each moved key, unless you already have; with `milena \
+                     produce --delete`, add --partition. Once the table has synced them, run `milena table dismiss \
+                     {table}`."
                 )
             }
             Fix::Resume => format!(
