@@ -10,7 +10,10 @@ use protocol::types::{LeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 use tools_common::table_problem::Cause;
 
-use super::{TableError, keyed::Progress};
+use super::{
+    TableError,
+    keyed::{Progress, mode_of},
+};
 use crate::drift::{Drift, Position};
 
 /// Keys in the summary of a snapshot, and in the properties of the table. The first two are lists by partition.
@@ -121,10 +124,17 @@ impl Offsets {
                 "the table was rolled back to a snapshot whose offsets are unknown; roll it forward, or delete it";
             return Err(TableError::Invalid(why.to_owned()));
         }
-        found
-            .or(Some(metadata.properties()))
-            .and_then(Self::parse)
-            .ok_or_else(|| TableError::Invalid(format!("the table's {OFFSETS} property is missing or corrupt")))
+        let texts = found.unwrap_or(metadata.properties());
+        let mut offsets = Self::parse(texts)
+            .ok_or_else(|| TableError::Invalid(format!("the table's {OFFSETS} property is missing or corrupt")))?;
+        // A commit by an earlier release drops the problems from the summary, but leaves them in the properties.
+        if !texts.contains_key(DRIFT)
+            && let Some(drift) = metadata.properties().get(DRIFT).and_then(|it| serde_json::from_str::<Drift>(it).ok())
+        {
+            let problems = drift.problems(mode_of(metadata)?, offsets.partitions());
+            offsets.drift = offsets.assumed_drift(problems.iter().map(|problem| problem.cause));
+        }
+        Ok(offsets)
     }
 
     /// The URLs of the files of deleted keys that the table's properties or any of its snapshots list.
@@ -149,13 +159,13 @@ impl Offsets {
         let mut parsed = Self { next, leaders, missed, resumed_topics, keyed, drift, mirrors };
         parsed.drift = match texts.get(DRIFT) {
             Some(text) => serde_json::from_str(text).ok()?,
-            None => parsed.assumed_drift(),
+            None => parsed.assumed_drift([]),
         };
         offsets.iter().all(|offset| *offset >= 0).then_some(parsed)
     }
 
     /// Earlier releases recorded some causes, but not where they occurred.
-    fn assumed_drift(&self) -> Drift {
+    fn assumed_drift(&self, known: impl IntoIterator<Item = Cause>) -> Drift {
         let keyed = self.keyed.as_ref();
         let causes = [
             (Cause::MissedRecords, self.missed > 0),
@@ -167,7 +177,7 @@ impl Offsets {
         // Only tables in Debezium mode have recorded their key's fields.
         let has_events = keyed.is_some_and(|progress| !progress.key_fields.is_empty());
         let mut drift = Drift::unobserved((0..).take(if has_events { self.next.len() } else { 0 }));
-        for (cause, _) in causes.into_iter().filter(|(_, applies)| *applies) {
+        for cause in causes.into_iter().filter_map(|(cause, applies)| applies.then_some(cause)).chain(known) {
             let timestamp = keyed.map_or(0, |progress| progress.current_at);
             for (partition, offset) in (0..).zip(self.all()) {
                 // Rows of the current topic are newer than its predecessor's.
