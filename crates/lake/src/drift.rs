@@ -65,6 +65,11 @@ impl Position {
     }
 }
 
+/// Orders a delete among the rows of other partitions. One without a timestamp may follow any row.
+pub(crate) fn delete_time(timestamp: i64) -> i64 {
+    if timestamp < 0 { i64::MAX } else { timestamp }
+}
+
 /// Something that happened just before an offset. If no record shows it, the timestamp is when it was noticed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Mark {

@@ -122,6 +122,9 @@ pub(crate) struct Progress {
     /// How many partitions the topic had at the first commit that recorded it.
     #[serde(skip_serializing_if = "Option::is_none")]
     first_partition_count: Option<usize>,
+    /// False while the table has rows from an earlier release, which only logged the keys that were in two partitions.
+    #[serde(default)]
+    has_checked_keys: bool,
     #[serde(default, skip_serializing_if = "DeletedKeys::is_empty")]
     pub(super) deleted_keys: DeletedKeys,
     /// The partition and offset of a truncate event that cannot be applied. The table never advances again, not even
@@ -133,7 +136,7 @@ pub(crate) struct Progress {
 impl Progress {
     /// A new table has no rows, so it cannot have missed a tombstone.
     pub(super) fn new(now: i64) -> Self {
-        Self { current_at: now, ..Self::default() }
+        Self { current_at: now, has_checked_keys: true, ..Self::default() }
     }
 
     /// For a re-created topic.

@@ -9,6 +9,7 @@ use super::{
     map::hash,
 };
 use crate::{
+    drift::delete_time,
     rows::decode::as_text,
     sql::{SqlError, scan::Source},
     table::{KeySource, SyncedKey},
@@ -54,7 +55,10 @@ impl MovedKeys {
     }
 
     /// Takes a current row or a delete, from the log or from an append table.
-    pub(super) fn add(&self, source: &Source, key: &[u8], sighting: Sighting) {
+    pub(super) fn add(&self, source: &Source, key: &[u8], mut sighting: Sighting) {
+        if !sighting.is_live {
+            sighting.timestamp = delete_time(sighting.timestamp);
+        }
         let (hash, state) = (hash(key), &mut *self.state.lock());
         let Some(duplicates) = &mut state.duplicates else { return };
         let result = duplicates.add(hash, sighting);
@@ -143,7 +147,7 @@ impl State {
         let topic = &source.topic.name;
         let text =
             format!("the result for topic '{topic}' may be stale, because the check for moved keys failed: {error}");
-        self.warn(source, text);
+        self.warn(source, [text].into_iter().chain(error.hint()).collect::<Vec<_>>().join("\n"));
     }
 
     fn warn(&mut self, source: &Source, warning: String) {

@@ -27,7 +27,7 @@ pub(super) struct KeyHash {
 }
 
 impl KeyHash {
-    fn has_same_key(self, other: Self) -> bool {
+    pub(super) fn has_same_key(self, other: Self) -> bool {
         self.high == other.high && self.low >> 32 == other.low >> 32
     }
 }

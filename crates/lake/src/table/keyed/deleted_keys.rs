@@ -9,7 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::drift::Position;
+use crate::drift::{Position, delete_time};
 
 /// How long after a delete an older row may still reach the topic. It is the default of `delete.retention.ms`.
 const RETENTION_MS: i64 = 86_400_000;
@@ -31,16 +31,17 @@ impl NewDeletes {
     /// Debezium follows each delete event with a tombstone, so a repeated key is stored once. The first `confirmed`
     /// deletes stay unchanged.
     pub(super) fn push(&mut self, at: Position, key: &[u8], confirmed: usize) {
+        let timestamp = delete_time(at.timestamp);
         let last_start = self.key_ends.iter().nth_back(1).copied().unwrap_or(0);
         if self.partitions[confirmed..].last() == Some(&at.partition)
             && self.keys[last_start..] == *key
-            && let Some(timestamp) = self.timestamps.last_mut()
+            && let Some(last) = self.timestamps.last_mut()
         {
-            *timestamp = at.timestamp.max(*timestamp);
+            *last = timestamp.max(*last);
             return;
         }
         self.partitions.push(at.partition);
-        self.timestamps.push(at.timestamp);
+        self.timestamps.push(timestamp);
         self.keys.extend_from_slice(key);
         self.key_ends.push(self.keys.len());
     }
@@ -73,7 +74,7 @@ pub(super) struct KeyFile {
 }
 
 impl KeyFile {
-    fn is_expired(&self, time: i64) -> bool {
+    pub(super) fn is_expired(&self, time: i64) -> bool {
         time.saturating_sub(self.written_at) > RETENTION_MS
     }
 }

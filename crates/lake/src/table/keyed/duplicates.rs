@@ -6,18 +6,43 @@
 use roaring::RoaringBitmap;
 
 use super::{
-    Conflicts, Keyed, Selection,
-    changes::Keys,
+    Conflicts, Keyed, Resources, Selection,
+    changes::{KeyHash, Keys},
     deleted_keys::{DeletedKeys, KeyFile},
     index::Index,
     key_files::{KeySource, SyncedKey, unless_lost},
 };
 use crate::{
     drift::Boundary,
-    table::{Entry, Offsets, Table, TableError},
+    table::{Entry, Offsets, Table, TableError, commit::Base, deletes::DeleteFiles},
 };
 
 impl Keyed {
+    /// Whether a key has live rows in two partitions. It sorts one range of hashes at a time, to bound the memory.
+    pub(in crate::table) async fn has_duplicate_rows(&mut self, base: Base<'_>) -> Result<bool, TableError> {
+        let (table, files) = (base.table, base.manifests.files(base.table).await?);
+        let (existing, data) = (DeleteFiles::new(&files), || files.iter().filter(|file| file.is_data()));
+        self.index(table, &files).await?;
+        let bytes = data().map(|file| file.rows).sum::<u64>() * size_of::<KeyHash>() as u64;
+        let ranges = (bytes / Resources::changes_bytes(self.resources.sizes) as u64 + 1).next_power_of_two();
+        let span = u64::MAX / ranges;
+        for range in (0..ranges).map(|index| index * span + index..=(index + 1) * span + index) {
+            let mut hashes = Vec::new();
+            for file in data() {
+                self.known_deletes(table, file, &existing).await?;
+                let deleted = &self.deletes[&file.path].positions;
+                let add = |hash, position| hashes.extend((!deleted.contains(position)).then_some(hash));
+                self.indexes[&file.path].scan(&range, add)?;
+            }
+            hashes.sort_unstable();
+            if hashes.array_windows().any(|[one, other]| one != other && one.has_same_key(*other)) {
+                return Ok(true);
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(false)
+    }
+
     /// Leaves out the changes and rows from before a snapshot. It writes moved keys to their new partitions, and
     /// pruning then deletes their old rows, so reporting those again would undo the repair.
     pub(super) async fn exclude_stale(
@@ -54,7 +79,7 @@ impl Keyed {
             if conflicts.has_duplicates {
                 break;
             }
-            match unless_lost(table, self.deletes_new_row(table, file, keys).await)? {
+            match unless_lost(table, file, self.deletes_new_row(table, file, keys).await)? {
                 Some(is_found) => conflicts.has_duplicates = is_found,
                 None => conflicts.has_lost_deletes = true,
             }

@@ -6,6 +6,7 @@
 use std::{
     fs::File,
     io,
+    ops::RangeInclusive,
     os::unix::fs::FileExt as _,
     sync::{Arc, OnceLock},
 };
@@ -149,23 +150,38 @@ impl Index {
         let (mut deleted, mut duplicated, mut buffer) = (Vec::new(), RoaringBitmap::new(), [0; PAGE_BYTES]);
         for page in &self.pages {
             let Some(window) = keys.between(page.first, page.last) else { continue };
-            let bytes = &mut buffer[..page.rows as usize * ROW_BYTES];
-            self.file.file()?.read_exact_at(bytes, page.start()).map_err(|error| {
-                io::Error::new(error.kind(), format!("cannot read the key index in TMPDIR: {error}"))
-            })?;
-            for row in bytes.as_chunks::<ROW_BYTES>().0 {
-                let hash = KeyHash { high: u64::from_le_bytes(field(row, 0)), low: u64::from_le_bytes(field(row, 8)) };
-                let (effect, position) = (window.effect_on(hash), || u32::from_le_bytes(field(row, 16)));
+            for (hash, position) in self.read(page, &mut buffer)? {
+                let effect = window.effect_on(hash);
                 if effect.is_deleted {
-                    deleted.push(position());
+                    deleted.push(position);
                 }
                 if effect.is_duplicated {
-                    duplicated.insert(position());
+                    duplicated.insert(position);
                 }
             }
         }
         deleted.sort_unstable();
         Ok(Affected { deleted: deleted.into_iter().collect(), duplicated })
+    }
+
+    /// Visits the hash and position of each row whose [`KeyHash::high`] is within a range.
+    pub(super) fn scan(&self, range: &RangeInclusive<u64>, mut visit: impl FnMut(KeyHash, u32)) -> io::Result<()> {
+        let mut buffer = [0; PAGE_BYTES];
+        for page in self.pages.iter().filter(|page| page.first <= *range.end() && page.last >= *range.start()) {
+            let rows = self.read(page, &mut buffer)?.filter(|(hash, _)| range.contains(&hash.high));
+            rows.for_each(|(hash, position)| visit(hash, position));
+        }
+        Ok(())
+    }
+
+    fn read(&self, page: &Page, buffer: &mut [u8; PAGE_BYTES]) -> io::Result<impl Iterator<Item = (KeyHash, u32)>> {
+        let bytes = &mut buffer[..page.rows as usize * ROW_BYTES];
+        let read = self.file.file()?.read_exact_at(bytes, page.start());
+        read.map_err(|error| io::Error::other(format!("cannot read the key index in TMPDIR: {error}")))?;
+        Ok(bytes.as_chunks::<ROW_BYTES>().0.iter().map(|row| {
+            let hash = KeyHash { high: u64::from_le_bytes(field(row, 0)), low: u64::from_le_bytes(field(row, 8)) };
+            (hash, u32::from_le_bytes(field(row, 16)))
+        }))
     }
 }
 

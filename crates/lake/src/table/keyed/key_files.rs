@@ -113,14 +113,20 @@ impl KeySource {
     }
 }
 
-/// `None` if a key file cannot be read, and a retry would not help. S3 denies access to a missing object unless it may
-/// list the bucket.
-pub(super) fn unless_lost<T>(table: &Table, result: Result<T, TableError>) -> Result<Option<T>, TableError> {
-    use io::ErrorKind::{NotFound, PermissionDenied, UnexpectedEof};
+/// `None` if a key file cannot be read, and a retry would not help.
+pub(super) fn unless_lost<T>(
+    table: &Table,
+    file: &KeyFile,
+    result: Result<T, TableError>,
+) -> Result<Option<T>, TableError> {
+    let is_lost = |kind| match kind {
+        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => true,
+        // S3 may deny access to a missing object, but only an old one would have been removed as an orphan.
+        io::ErrorKind::PermissionDenied => file.is_expired(now()),
+        _ => false,
+    };
     let error = match result {
-        Err(TableError::Store(error)) if matches!(error.kind(), NotFound | PermissionDenied | UnexpectedEof) => {
-            error.into()
-        }
+        Err(TableError::Store(error)) if is_lost(error.kind()) => error.into(),
         Err(error @ TableError::Invalid(_)) => error,
         result => return result.map(Some),
     };
@@ -162,7 +168,7 @@ impl Keyed {
                 }
                 Ok(())
             };
-            match unless_lost(table, copy.await)? {
+            match unless_lost(table, &file, copy.await)? {
                 Some(()) => max_timestamp = max_timestamp.max(file.max_timestamp),
                 // It stays listed until it expires, so that every row that needs it is reported.
                 None => deleted.files.insert(0, file),

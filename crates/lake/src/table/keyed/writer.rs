@@ -68,6 +68,12 @@ impl<'a> Round<'a> {
     }
 }
 
+fn mark_all_rows(offsets: &mut Offsets, cause: Cause) {
+    for (partition, end) in (0..).zip(offsets.all()) {
+        offsets.drift.mark_rows(cause, noticed(partition, Offset(end)));
+    }
+}
+
 impl Keyed {
     /// The next merge, with its files written. `None` if none is due.
     pub(in crate::table) async fn merge(
@@ -118,7 +124,7 @@ impl Writer {
         if is_complete {
             progress.current_at = round.hidden.at;
         }
-        // A verification finds the rows that compaction has removed, and a tombstone removes none from other partitions.
+        // A verification finds the rows that compaction has removed, but a tombstone removes none in other partitions.
         let partitions = round.topic.partitions.len();
         let has_grown = partitions > *progress.first_partition_count.get_or_insert(partitions);
         let is_unverifiable = has_grown && !progress.unverified.is_empty();
@@ -141,9 +147,7 @@ impl Writer {
             (is_unverifiable, Cause::MissedTombstones),
         ];
         if let Some((_, cause)) = causes.into_iter().find(|(applies, _)| *applies) {
-            for (partition, end) in (0..).zip(offsets.all()) {
-                offsets.drift.mark_rows(cause, noticed(partition, Offset(end)));
-            }
+            mark_all_rows(offsets, cause);
         }
         if is_complete {
             offsets.drift.caught_up(&earlier);
@@ -193,6 +197,7 @@ impl Writer {
         table: &mut Table,
     ) -> Result<(), TableError> {
         let verified = self.finish_verification(keyed, round.topic, table).await;
+        let verified = verified.and(self.check_earlier_rows(keyed, round.topic, table).await);
         if keyed.maintained == table.metadata.current_snapshot_id() {
             return verified;
         }
@@ -209,6 +214,20 @@ impl Writer {
         }
         keyed.maintained = table.metadata.current_snapshot_id();
         verified
+    }
+
+    /// Looks for keys in two partitions among the rows of an earlier release, once.
+    async fn check_earlier_rows(&self, keyed: &mut Keyed, topic: &Topic, table: &mut Table) -> Result<(), TableError> {
+        let mut offsets = Offsets::of(&table.metadata)?;
+        let progress = offsets.keyed.get_or_insert_default();
+        if progress.has_checked_keys || topic.partitions.len() == 1 {
+            return Ok(());
+        }
+        progress.has_checked_keys = true;
+        if keyed.has_duplicate_rows(self.base(table)).await? {
+            mark_all_rows(&mut offsets, Cause::KeyInTwoPartitions);
+        }
+        self.advance(topic, table, &Change { offsets: Some(offsets), ..Change::default() }).await.map(drop)
     }
 
     /// Reads the partitions whose tombstones the writer may have missed, at most once in a round. Returns the ends that

@@ -89,7 +89,7 @@ pub(super) struct Writer {
     pub(super) process: Process,
     pub(super) name: &'static str,
     resources: Resources,
-    keyed: Keyed,
+    pub(super) keyed: Keyed,
     partition_by: &'static str,
     partitions: usize,
     /// The timestamp of a record, by its partition and offset.

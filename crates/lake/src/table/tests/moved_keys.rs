@@ -6,7 +6,7 @@ use proptest::{prelude::*, test_runner::RngSeed};
 
 use super::{
     Memory, finish,
-    keyed::{Event, Logged, Writer},
+    keyed::{Event, Logged, Writer, puts},
 };
 use crate::table::{Offsets, commit::Change, now, upkeep};
 
@@ -23,7 +23,7 @@ proptest! {
     /// Each record goes to its key's partition, except for one late row. Each commit has a new writer.
     #[test]
     fn a_row_is_reported_exactly_if_an_earlier_commit_has_a_later_delete(
-        deletes in prop::collection::vec(prop::collection::vec((0..3_i64, 0..6_i64), 1..5), 1..5),
+        deletes in prop::collection::vec(prop::collection::vec((0..3_i64, -1..6_i64), 1..5), 1..5),
         (late_partition, late_key, late_timestamp) in (0..3, 0..3_i64, 0..6_i64),
     ) {
         let (store, mut timestamps, mut is_stale) = (Memory::default(), BTreeMap::new(), false);
@@ -40,14 +40,30 @@ proptest! {
             writer.conflicts
         };
         for deletes in deletes {
-            let is_later = |&(key, time)| key == late_key && key as i32 != late_partition && time >= late_timestamp;
-            is_stale |= deletes.iter().any(is_later);
+            let mut elsewhere = deletes.iter().filter(|(key, _)| *key == late_key && *key as i32 != late_partition);
+            is_stale |= elsewhere.any(|(_, time)| *time < 0 || *time >= late_timestamp);
             let records = deletes.into_iter().map(|(key, time)| (key as i32, time, Event::Delete(key)));
             prop_assert!(!commit(records.collect()).has_duplicates);
         }
         // Another old row must make no difference.
         let conflicts = commit(vec![(late_partition, late_timestamp, Event::Put(late_key)), (0, 0, Event::Put(9))]);
         prop_assert_eq!((conflicts.has_duplicates, conflicts.has_lost_deletes), (is_stale, false));
+    }
+}
+
+#[test]
+fn a_check_of_all_rows_finds_a_key_that_is_live_in_two_partitions() {
+    // More rows than are sorted at a time.
+    const ROWS: i64 = 20_000;
+    let mut writer = Writer::of_several_partitions(&Memory::default());
+    writer.write(&puts(0, 0..ROWS));
+    for (index, key) in (0..).zip((0..ROWS).step_by(2000)) {
+        let found = [(1, index, Event::Put(key)), (0, ROWS + index, Event::Delete(key))].map(|record| {
+            writer.write(&[record]);
+            let table = writer.current();
+            finish(writer.keyed.has_duplicate_rows(writer.process.base(&table))).unwrap()
+        });
+        assert_eq!(found, [true, false], "key {key}");
     }
 }
 

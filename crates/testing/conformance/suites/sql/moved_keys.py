@@ -1,5 +1,6 @@
 """A key's row and its later record are in different partitions, as after partitions were added."""
 
+import json
 import time
 from dataclasses import replace
 from functools import partial
@@ -103,6 +104,39 @@ def during_a_repair(site: Site) -> None:
     expect("a key that moves after it", causes(30, event("d", 1, partition=1)), ["key_in_two_partitions"])
 
 
+def earlier_release(site: Site) -> None:
+    """Its writer only logged a warning, so the table has no problem and no record of a check."""
+    site.create("inherited", 2)
+    site.write("inherited", [plain(CREATED, "1"), plain(CREATED, "1", 1)])
+    expect("two rows", causes_after_sync(site, "inherited"), ["key_in_two_partitions"])
+    dismiss = ("table", "dismiss", "inherited_latest", "--yes", *PLACE)
+    site.run(*dismiss)
+    for path in (site.home / "moved/kafka/inherited_latest/metadata").glob("*.json"):
+        path.write_text(path.read_text().replace("has_checked_keys", "unknown"))
+    expect("after an upgrade", causes_after_sync(site, "inherited"), ["key_in_two_partitions"])
+    site.run(*dismiss)
+    expect("the check runs once", causes_after_sync(site, "inherited"), [])
+
+
+def downgrade(site: Site) -> None:
+    """An earlier release commits once more, and leaves the problems out of its snapshot."""
+    site.create("downgraded", 2)
+    site.write("downgraded", [plain(CREATED, "1"), plain(None, "1", 1)])
+    expect("before the downgrade", causes_after_sync(site, "downgraded"), ["key_in_two_partitions"])
+    for path in (site.home / "moved/kafka/downgraded_latest/metadata").glob("*.json"):
+        metadata = json.loads(path.read_text())
+        for snapshot in metadata.get("snapshots", []):
+            del snapshot["summary"]["milena.drift"]
+        path.write_text(json.dumps(metadata))
+    site.write("downgraded", [plain(CREATED, "2")])
+    expect("after the next upgrade", causes_after_sync(site, "downgraded"), ["key_in_two_partitions"])
+
+    table = site.home / "moved/kafka/downgraded_latest"
+    (table / "metadata/v9.metadata.jsonAbC123.tmp").touch()
+    site.run("table", "delete", "downgraded_latest", "--yes", *PLACE)
+    expect("the key files, and what a killed writer left", list(table.rglob("*")), [])
+
+
 def compacted_tombstone(site: Site) -> None:
     """The topic loses the tombstone before it is synced, and keeps the row. The site's log cleaner must run often."""
     configs = ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
@@ -128,4 +162,6 @@ def everywhere(site: Site) -> str:
     late_rows(site)
     removed_key_file(site)
     during_a_repair(site)
+    earlier_release(site)
+    downgrade(site)
     return "flagged, whichever partition is synced first"
