@@ -39,6 +39,11 @@ fn number(file: &Listed) -> Option<u64> {
     file.name.strip_prefix('v')?.strip_suffix(".metadata.json")?.parse().ok()
 }
 
+fn is_unfinished_version(file: &Listed) -> bool {
+    let number = file.name.strip_prefix('v').and_then(|rest| rest.split_once(".metadata.json"));
+    file.name.ends_with(".tmp") && (file.name.starts_with(HINT) || number.is_some_and(|it| it.0.parse::<u64>().is_ok()))
+}
+
 fn versions_kept(metadata: &TableMetadata) -> u64 {
     if !retention::is_enabled(metadata, DELETE_OLD_VERSIONS) {
         return u64::MAX;
@@ -256,7 +261,9 @@ impl Catalog for Warehouse {
         // A new table has its first version before any of these.
         let mut urls = self.files(name, FILE_PREFIX).await?;
         // A writer that is killed may leave an unfinished version in a directory.
-        urls.extend(self.files(name, "v").await?.into_iter().filter(|url| url.ends_with(".tmp")));
+        let folder = format!("{}/{name}/{METADATA}", self.folder);
+        let unfinished = self.store.files(&folder, "v").await?.into_iter().filter(is_unfinished_version);
+        urls.extend(unfinished.map(|file| format!("{folder}/{}", file.name)));
         if !self.versions(name).await?.is_empty() {
             return Ok(0);
         }

@@ -132,9 +132,11 @@ def downgrade(site: Site) -> None:
     expect("after the next upgrade", causes_after_sync(site, "downgraded"), ["key_in_two_partitions"])
 
     table = site.home / "moved/kafka/downgraded_latest"
-    (table / "metadata/v9.metadata.jsonAbC123.tmp").touch()
+    foreign = table / "metadata/visits.tmp"
+    for path in [table / "metadata/v9.metadata.jsonAbC123.tmp", foreign]:
+        path.touch()
     site.run("table", "delete", "downgraded_latest", "--yes", *PLACE)
-    expect("the key files, and what a killed writer left", list(table.rglob("*")), [])
+    expect("what is left of a killed writer's table", list(table.rglob("*.*")), [foreign])
 
 
 def compacted_tombstone(site: Site) -> None:
