@@ -23,7 +23,7 @@ use super::{
     deletes::DeleteFiles,
     files::Written,
     manifests::{self, Listing},
-    offsets::{SEQUENCE, SNAPSHOT, ancestry},
+    offsets::{DRIFT_SEQUENCE, SEQUENCE, SNAPSHOT, ancestry},
     retention,
     rewrite::is_paused,
     rollback::{self, REWRITE_SEQUENCE},
@@ -194,7 +194,8 @@ impl Change {
         }
         let offsets = self.offsets.clone().map_or_else(|| Offsets::of(metadata), Ok)?.texts();
         properties.extend(offsets.clone());
-        properties.insert(SEQUENCE.to_owned(), metadata.next_sequence_number().to_string());
+        let sequence = metadata.next_sequence_number().to_string();
+        properties.extend([SEQUENCE, DRIFT_SEQUENCE].map(|key| (key.to_owned(), sequence.clone())));
         properties.insert(SNAPSHOT.to_owned(), id.to_string());
         let removed = self.removed_from(listing);
         let mut manifests = Vec::new();

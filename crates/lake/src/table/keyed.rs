@@ -119,7 +119,7 @@ pub(crate) struct Progress {
     pub(super) current_at: i64,
     /// The partitions that may have had tombstones which the writer never saw.
     pub(crate) unverified: BTreeSet<i32>,
-    /// How many partitions the topic had at the first commit that recorded it.
+    /// How many partitions the topic had when the table began to follow it, as far as that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     first_partition_count: Option<usize>,
     /// False while the table has rows from an earlier release, which only logged the keys that were in two partitions.
@@ -194,6 +194,8 @@ pub(super) struct Keyed {
     key_indexes: BTreeMap<String, Index>,
     deletes: BTreeMap<Arc<str>, KnownDeletes>,
     selected: Selected,
+    /// When the table last had all records, and its offsets. An idle table does not commit that.
+    caught_up: Option<(i64, Vec<i64>)>,
     /// The last snapshot that needed no maintenance.
     maintained: Option<i64>,
     /// The one that the current round has started.
@@ -222,6 +224,7 @@ impl Keyed {
             key_indexes,
             deletes,
             selected,
+            caught_up: None,
             maintained: None,
             verification: None,
             has_warned_of_configs: false,

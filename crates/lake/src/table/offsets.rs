@@ -14,7 +14,10 @@ use super::{
     TableError,
     keyed::{Progress, mode_of},
 };
-use crate::drift::{Drift, Position};
+use crate::{
+    drift::{Drift, Position},
+    rows::change::Mode,
+};
 
 /// Keys in the summary of a snapshot, and in the properties of the table. The first two are lists by partition.
 pub(super) const OFFSETS: &str = "milena.offsets";
@@ -27,6 +30,9 @@ const MIRRORS: &str = "milena.mirrors";
 /// Properties: the sequence number and the id of the snapshot that has the same offsets.
 pub(super) const SEQUENCE: &str = "milena.sequence";
 pub(super) const SNAPSHOT: &str = "milena.snapshot";
+
+/// A property: the sequence number of the last snapshot that has a drift.
+pub(super) const DRIFT_SEQUENCE: &str = "milena.drift.sequence";
 
 /// A property: `--keep` has dropped rows from before this time, in milliseconds.
 pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
@@ -124,15 +130,15 @@ impl Offsets {
                 "the table was rolled back to a snapshot whose offsets are unknown; roll it forward, or delete it";
             return Err(TableError::Invalid(why.to_owned()));
         }
-        let texts = found.unwrap_or(metadata.properties());
+        let properties = metadata.properties();
+        let texts = found.unwrap_or(properties);
         let mut offsets = Self::parse(texts)
             .ok_or_else(|| TableError::Invalid(format!("the table's {OFFSETS} property is missing or corrupt")))?;
-        // A commit by an earlier release drops the problems from the summary, but leaves them in the properties.
-        if !texts.contains_key(DRIFT)
-            && let Some(drift) = metadata.properties().get(DRIFT).and_then(|it| serde_json::from_str::<Drift>(it).ok())
-        {
-            let problems = drift.problems(mode_of(metadata)?, offsets.partitions());
-            offsets.drift = offsets.assumed_drift(problems.iter().map(|problem| problem.cause));
+        // An earlier release leaves the drift out of its snapshots, and leaves that of the properties as it was.
+        if !texts.contains_key(DRIFT) || found.is_none() && noted(DRIFT_SEQUENCE) != noted(SEQUENCE) {
+            let outdated = properties.get(DRIFT).and_then(|text| serde_json::from_str(text).ok());
+            offsets.drift = offsets.assumed_drift(mode_of(metadata)?, &outdated.unwrap_or_default());
+            offsets.mirrors = Mirrors::default();
         }
         Ok(offsets)
     }
@@ -155,33 +161,33 @@ impl Offsets {
         let missed = texts.get(MISSED).map_or(Ok(0), |text| text.parse()).ok()?;
         let leaders = texts.get(LEADERS).map_or(Ok(BTreeMap::new()), |text| serde_json::from_str(text)).ok()?;
         let mirrors = texts.get(MIRRORS).map_or(Ok(Mirrors::default()), |text| serde_json::from_str(text)).ok()?;
-        let (next, drift) = (next.collect(), Drift::default());
-        let mut parsed = Self { next, leaders, missed, resumed_topics, keyed, drift, mirrors };
-        parsed.drift = match texts.get(DRIFT) {
-            Some(text) => serde_json::from_str(text).ok()?,
-            None => parsed.assumed_drift([]),
-        };
+        let drift = texts.get(DRIFT).map_or(Ok(Drift::default()), |text| serde_json::from_str(text)).ok()?;
+        let parsed = Self { next: next.collect(), leaders, missed, resumed_topics, keyed, drift, mirrors };
         offsets.iter().all(|offset| *offset >= 0).then_some(parsed)
     }
 
-    /// Earlier releases recorded some causes, but not where they occurred.
-    fn assumed_drift(&self, known: impl IntoIterator<Item = Cause>) -> Drift {
+    /// Earlier releases recorded some causes, but not where they occurred. `outdated` is the drift before a downgrade.
+    fn assumed_drift(&self, mode: Mode, outdated: &Drift) -> Drift {
         let keyed = self.keyed.as_ref();
-        let causes = [
+        let recorded = [
             (Cause::MissedRecords, self.missed > 0),
             (Cause::IncompleteTopic, keyed.is_some() && self.missed == 0 && !self.leaders.is_empty()),
             (Cause::SkippedRecords, keyed.is_some_and(|progress| progress.skipped > 0)),
             (Cause::KeyChanged, keyed.is_some_and(|progress| progress.key_fields.len() > 1)),
             (Cause::TopicReplaced, keyed.is_some() && self.generation() > 0),
         ];
-        // Only tables in Debezium mode have recorded their key's fields.
-        let has_events = keyed.is_some_and(|progress| !progress.key_fields.is_empty());
-        let mut drift = Drift::unobserved((0..).take(if has_events { self.next.len() } else { 0 }));
-        for cause in causes.into_iter().filter_map(|(cause, applies)| applies.then_some(cause)).chain(known) {
+        let inherited = outdated.problems(mode, self.partitions()).into_iter().map(|problem| match problem.cause {
+            // The table no longer knows which rows to prune.
+            Cause::Failover => Cause::LostRecords,
+            cause => cause,
+        });
+        let has_events = mode == Mode::Debezium && (self.generation() > 0 || self.ends().any(|(_, end)| end.0 > 0));
+        let mut drift = Drift::unobserved(self.ends().map(|(partition, _)| partition).filter(|_| has_events));
+        for cause in recorded.into_iter().filter_map(|(cause, applies)| applies.then_some(cause)).chain(inherited) {
             let timestamp = keyed.map_or(0, |progress| progress.current_at);
-            for (partition, offset) in (0..).zip(self.all()) {
+            for (partition, end) in self.ends() {
                 // Rows of the current topic are newer than its predecessor's.
-                let offset = if cause == Cause::TopicReplaced { 0 } else { offset };
+                let offset = if cause == Cause::TopicReplaced { 0 } else { end.0 };
                 drift.mark_rows(cause, Position { partition, offset, timestamp });
             }
         }
@@ -281,6 +287,12 @@ impl Offsets {
     /// The next offset of each partition.
     pub(super) fn all(&self) -> Vec<i64> {
         self.next.iter().map(|next| next.offset.0).collect()
+    }
+
+    /// Each partition and its next offset. It includes the first, even if nothing was read since the table was resumed.
+    pub(super) fn ends(&self) -> impl Iterator<Item = (i32, Offset)> + use<> {
+        let ends = (0..self.next.len().max(1) as i32).map(|partition| (partition, self.get(partition).offset));
+        ends.collect::<Vec<_>>().into_iter()
     }
 
     /// A partition that is newer than the table begins at 0.

@@ -69,8 +69,8 @@ impl<'a> Round<'a> {
 }
 
 fn mark_all_rows(offsets: &mut Offsets, cause: Cause) {
-    for (partition, end) in (0..).zip(offsets.all()) {
-        offsets.drift.mark_rows(cause, noticed(partition, Offset(end)));
+    for (partition, end) in offsets.ends() {
+        offsets.drift.mark_rows(cause, noticed(partition, end));
     }
 }
 
@@ -103,8 +103,11 @@ impl Writer {
         change: &mut Change,
     ) -> Result<(), TableError> {
         let offsets = change.offsets.as_mut().expect("an append has offsets");
-        let is_complete = round.is_complete(offsets);
+        let (before, is_complete) = (Offsets::of(&table.metadata)?, round.is_complete(offsets));
         let progress = offsets.keyed.get_or_insert_default();
+        if let Some((time, _)) = keyed.caught_up.as_ref().filter(|(_, synced)| *synced == before.all()) {
+            progress.current_at = progress.current_at.max(*time);
+        }
         progress.skipped += changes.skipped();
         if !changes.gaps.is_subset(&progress.unverified) || keyed.verification.is_some() && !changes.gaps.is_empty() {
             let (retention, failure) = tombstones::retention_ms(round.cluster, &round.topic.name).await;
@@ -124,9 +127,11 @@ impl Writer {
         if is_complete {
             progress.current_at = round.hidden.at;
         }
-        // A verification finds the rows that compaction has removed, but a tombstone removes none in other partitions.
         let partitions = round.topic.partitions.len();
-        let has_grown = partitions > *progress.first_partition_count.get_or_insert(partitions);
+        // A table is created with an offset for each partition, but resumed with none.
+        let known = if before.generation() == 0 { before.partitions() } else { partitions };
+        let has_grown = partitions > *progress.first_partition_count.get_or_insert(known);
+        // A verification finds the rows that compaction has removed, but a tombstone removes none in other partitions.
         let is_unverifiable = has_grown && !progress.unverified.is_empty();
         let earlier = offsets.drift.clone();
         let conflicts = match keyed.apply(self.base(table), changes, &mut tracker, change).await {
@@ -196,6 +201,8 @@ impl Writer {
         round: &Round<'_>,
         table: &mut Table,
     ) -> Result<(), TableError> {
+        let offsets = Offsets::of(&table.metadata)?;
+        keyed.caught_up = round.is_complete(&offsets).then(|| (round.hidden.at, offsets.all()));
         let verified = self.finish_verification(keyed, round.topic, table).await;
         let verified = verified.and(self.check_earlier_rows(keyed, round.topic, table).await);
         if keyed.maintained == table.metadata.current_snapshot_id() {

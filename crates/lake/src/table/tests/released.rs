@@ -3,6 +3,7 @@
 use std::{fs, process::Command, sync::Arc};
 
 use serde_json::{Value, json};
+use tools_common::table_problem::{Cause, Kind};
 
 use super::{
     Memory, Process, finish,
@@ -10,16 +11,23 @@ use super::{
     keyed::{Event, Writer, puts, replay},
 };
 use crate::{
-    drift::{NoSnapshot, Position},
+    drift::{Drift, NoSnapshot, Position},
     output::values::{Cells, write_object},
     rows::{
-        change::Change,
+        change::{Change, Mode},
         declared::Typing,
         event::{self, Marker, SnapshotEvent},
     },
     table::{
-        Catalog as _, Columns, Manifests, Offsets, Reader, Table, now, offsets::OFFSETS, repartition::repartition,
-        resume, store::Store as _, upkeep, warehouse::Warehouse,
+        Catalog as _, Columns, Manifests, Offsets, Reader, Table,
+        keyed::MODE,
+        now,
+        offsets::{OFFSETS, SEQUENCE},
+        repartition::repartition,
+        resume,
+        store::Store as _,
+        upkeep,
+        warehouse::Warehouse,
     },
 };
 
@@ -131,14 +139,38 @@ fn the_keyed_table_of_a348d4ba_is_read_updated_and_merged() {
     assert_eq!(writer.live(), replay(log));
 }
 
+/// A Debezium table whose last commit is by a348d4ba, and whose snapshots another engine has replaced. `drift` is what
+/// a later release has committed before.
+fn after_a348d4ba(drift: Option<&Drift>, topics: &[&str], offsets: &[i64]) -> Table {
+    let table = finish(Writer::new(&Memory::default()).table()).unwrap();
+    let keyed = json!({ "skipped": 0, "current_at": 0, "unverified": [] });
+    let stored = json!({ "topics": topics, "offsets": offsets, "keyed": keyed });
+    let properties = [(OFFSETS, stored.to_string()), (MODE, "debezium".to_owned()), (SEQUENCE, "2".to_owned())];
+    let properties = properties.into_iter().chain(drift.map(|drift| ("milena.drift", json!(drift).to_string())));
+    let builder = (*table.metadata).clone().into_builder(None).remove_properties(&["milena.drift".to_owned()]).unwrap();
+    let builder = builder.set_properties(properties.map(|(key, text)| (key.to_owned(), text)).collect()).unwrap();
+    Table { metadata: Arc::new(builder.build().unwrap().metadata), ..table }
+}
+
+#[test]
+fn a_commit_by_a348d4ba_keeps_the_problems_and_guards_pruning() {
+    let mut flagged = Drift::default();
+    flagged.mark_rows(Cause::ColumnAdded, Position { partition: 0, offset: 2, timestamp: 0 });
+    let cases = [
+        (after_a348d4ba(None, &[], &[4]), None),
+        (after_a348d4ba(None, &["resumed"], &[]), Some(Cause::TopicReplaced)),
+        (after_a348d4ba(Some(&flagged), &[], &[4]), Some(Cause::ColumnAdded)),
+    ];
+    for (table, cause) in cases {
+        let offsets = Offsets::of(&table.metadata).unwrap();
+        let stale = offsets.problems(Mode::Debezium).into_iter().find(|problem| problem.kind == Kind::StaleRows);
+        assert_eq!((stale.map(|problem| problem.cause), offsets.drift.has_unobserved_rows), (cause, true));
+    }
+}
+
 #[test]
 fn the_end_of_a_snapshot_that_a348d4ba_began_does_not_allow_pruning() {
-    let table = finish(Writer::new(&Memory::default()).table()).unwrap();
-    let keyed = json!({ "skipped": 0, "key_fields": ["id"], "current_at": 0, "unverified": [] });
-    let stored = json!({ "topics": [], "offsets": [4, 0], "keyed": keyed });
-    let builder = (*table.metadata).clone().into_builder(None).remove_properties(&["milena.drift".to_owned()]).unwrap();
-    let builder = builder.set_properties([(OFFSETS.to_owned(), stored.to_string())].into()).unwrap();
-    let table = Table { metadata: Arc::new(builder.build().unwrap().metadata), ..table };
+    let table = after_a348d4ba(None, &[], &[4, 0]);
     for (partition, offset) in [(0, 4), (1, 0)] {
         let mut tracker = table.tracker(&Offsets::of(&table.metadata).unwrap()).unwrap();
         let snapshot = Some(SnapshotEvent { marker: Marker::Last, position: "1", connector_run: None });
