@@ -119,19 +119,23 @@ pub(super) fn unless_lost<T>(
     file: &KeyFile,
     result: Result<T, TableError>,
 ) -> Result<Option<T>, TableError> {
-    let is_lost = |kind| match kind {
+    match result {
+        Err(error) if is_lost(file, &error, now()) => {
+            log(&table.name, &format!("warning: skipping a file of deleted keys: {error}"));
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+fn is_lost(file: &KeyFile, error: &TableError, now: i64) -> bool {
+    let TableError::Store(error) = error else { return matches!(error, TableError::Invalid(_)) };
+    match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => true,
         // S3 may deny access to a missing object, but only an old one would have been removed as an orphan.
-        io::ErrorKind::PermissionDenied => file.is_expired(now()),
+        io::ErrorKind::PermissionDenied => file.is_expired(now),
         _ => false,
-    };
-    let error = match result {
-        Err(TableError::Store(error)) if is_lost(error.kind()) => error.into(),
-        Err(error @ TableError::Invalid(_)) => error,
-        result => return result.map(Some),
-    };
-    log(&table.name, &format!("warning: skipping a file of deleted keys: {error}"));
-    Ok(None)
+    }
 }
 
 impl Table {
@@ -179,5 +183,26 @@ impl Keyed {
         let rows = footer.file_metadata().num_rows() as u64;
         deleted.files.push(KeyFile { path: path.clone(), size, rows, max_timestamp, written_at });
         Ok(Some(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind::{NotFound, PermissionDenied, TimedOut};
+
+    use super::*;
+
+    #[test]
+    fn a_failure_that_may_be_temporary_does_not_make_a_file_lost() {
+        let file = KeyFile { path: String::new(), size: 0, rows: 1, max_timestamp: 0, written_at: 0 };
+        let cases = [
+            (TableError::Store(NotFound.into()), [true, true]),
+            (TableError::Store(PermissionDenied.into()), [false, true]),
+            (TableError::Store(TimedOut.into()), [false, false]),
+            (temporary(io::Error::from(NotFound)), [false, false]),
+        ];
+        for (error, expected) in cases {
+            assert_eq!([0, 2].map(|days| is_lost(&file, &error, days * 86_400_000)), expected, "{error}");
+        }
     }
 }
